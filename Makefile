@@ -287,6 +287,10 @@ bench-console: dist/klamm setup-test ## Measure the console: its cost when idle,
 bench-tiered: dist/klamm setup-test ## Measure CPU and memory of tiered storage for 1 GB (or GB), next to Apache Kafka
 	KLAMM_BIN=$(CURDIR)/dist/klamm python3 -B integration/frameworks/object-stores/bench.py $(or $(GB),1)
 
+.PHONY: bench-backup
+bench-backup: dist/klamm setup-core ## Measure a backup, a second one and a restore of 1 GB (or GB), next to copying and hashing the same bytes
+	KLAMM_BIN=$(CURDIR)/dist/klamm python3 -B integration/frameworks/object-stores/bench_backup.py $(or $(GB),1)
+
 .PHONY: setup-bench
 setup-bench:
 	@scripts/setup-bench.sh

@@ -112,6 +112,13 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} does not save the snapshot that klamm restore --remote needs"
+      - alert: KlammBackupIsOld
+        expr: time() - max by (job) (klamm_backup_timestamp_seconds) > 26 * 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the newest complete backup is {{ $value | humanizeDuration }} old"
+          description: Check the job that runs klamm backup. The threshold suits a daily one; lower it for a more frequent one.
       - alert: KafkaOfflineLogDirectory
         expr: kafka_log_logmanager_offlinelogdirectorycount > 0
         labels: { severity: critical }

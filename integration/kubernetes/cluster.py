@@ -26,7 +26,7 @@ def sh(script: str) -> str:
 
 def example(name: str) -> str:
     """Returns a code block of the manual."""
-    (block,) = re.findall(rf"<!-- example: {name};.*?```sh\n(.*?)```", MANUAL.read_text("utf-8"), re.DOTALL)
+    (block,) = re.findall(rf"<!-- example: {name};.*?```\w+\n(.*?)```", MANUAL.read_text("utf-8"), re.DOTALL)
     return str(block).replace("REGISTRY", "localhost")
 
 

@@ -15,7 +15,6 @@ from confluent_kafka.admin import AdminClient, NewTopic
 CONFIG: dict[str, Any] = {"bootstrap.servers": "kafka:9092", "log_level": 0}
 # Without a shorter timeout, a request to a pod that vanished waits for a minute.
 TIMEOUTS = {"socket.timeout.ms": 10_000, "reconnect.backoff.max.ms": 1000, "message.timeout.ms": PATIENCE * 1000}
-TOPIC = "orders"
 PARTITIONS = 6
 RECORDS_PER_SECOND = 50
 
@@ -50,8 +49,9 @@ def fill(topic: str) -> None:
 class Load:
     """An idempotent producer with acks=all, which writes 0, 1, 2, … to the partitions in turn."""
 
-    def __init__(self) -> None:
-        create_topic(TOPIC)
+    def __init__(self, topic: str = "orders") -> None:
+        create_topic(topic)
+        self.topic = topic
         self.sent = 0
         # The seconds that each acknowledged record took.
         self.delays: dict[int, float] = {}
@@ -63,7 +63,7 @@ class Load:
     def produce(self) -> None:
         producer = Producer(CONFIG | TIMEOUTS | {"enable.idempotence": True})
         while not self.stopping.wait(1 / RECORDS_PER_SECOND):
-            producer.produce(TOPIC, str(self.sent), partition=self.sent % PARTITIONS, callback=self.delivered)
+            producer.produce(self.topic, str(self.sent), partition=self.sent % PARTITIONS, callback=self.delivered)
             self.sent += 1
             producer.poll(0)
 
@@ -91,9 +91,9 @@ class Load:
         group = {"group.id": str(uuid.uuid4()), "auto.offset.reset": "earliest", "enable.auto.commit": in_group}
         consumer = Consumer(CONFIG | group)
         if in_group:
-            consumer.subscribe([TOPIC])
+            consumer.subscribe([self.topic])
         else:
-            consumer.assign([TopicPartition(TOPIC, partition, 0) for partition in range(PARTITIONS)])
+            consumer.assign([TopicPartition(self.topic, partition, 0) for partition in range(PARTITIONS)])
         deadline = time.monotonic() + 90
         try:
             while missing:

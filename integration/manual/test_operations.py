@@ -1,4 +1,4 @@
-"""Running klamm: operations.md, backup.md, configuration.md, monitoring.md, upgrading.md and quotas.md."""
+"""Running klamm: operations.md, configuration.md, monitoring.md, upgrading.md, quotas.md and tiered-storage.md."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import shutil
 from machines import Machine, Network, until
 from manual import Example, runs
 from pages import ROOT
-from probes import DATA, Client, login
+from probes import Client, login
 from programs import JARS, JAVA
 
 TRANSACTION = """
@@ -122,34 +122,6 @@ def test_a_lost_majority(network: Network, examples: list[Example]) -> None:
     assert client.consume("orders") == ["apples"]
 
 
-@runs("backup/commands", "backup/report")
-def test_backup_and_restore(machine: Machine, examples: list[Example]) -> None:
-    commands, report = examples
-    save, verify, restore = commands.parts
-    broker = machine.serve()
-    Client(machine).produce("orders", "apples")
-    machine.run(save)
-    broker.kill()
-    assert "Dry run" in machine.run(verify)
-    answer = machine.run(restore)
-    report.compare(answer, r"(?<=cluster )[\w-]{22}", r"\d{4}-[\d-]+T[\d:]+Z")
-    machine.serve(answer.strip().splitlines()[-1])
-    assert Client(machine).consume("orders") == ["apples"]
-
-
-@runs("backup/copy")
-def test_copy_of_a_stopped_node(machine: Machine, examples: list[Example]) -> None:
-    save, restore = examples[0].parts
-    broker = machine.serve()
-    Client(machine).produce("orders", "apples")
-    broker.stop()
-    machine.run(save)
-    machine.erase(DATA)
-    machine.run(restore)
-    machine.serve()
-    assert Client(machine).consume("orders") == ["apples"]
-
-
 @runs("operations/dead-letters")
 def test_dead_letters(machine: Machine, examples: list[Example]) -> None:
     machine.serve()
@@ -240,7 +212,7 @@ def test_log_levels(machine: Machine, examples: list[Example]) -> None:
     assert "klamm.replication=DEBUG" in machine.run(describe)
 
 
-@runs("tiered-storage/start", "tiered-storage/restore")
+@runs("tiered-storage/start", "backup/bucket")
 def test_a_tiered_topic_is_restored_from_its_bucket(machine: Machine, examples: list[Example]) -> None:
     (start, create), (restore, restart) = (example.parts for example in examples)
     quick = "--override remote.log.manager.task.interval.ms=100 --override klamm.remote.snapshot.interval.ms=200"

@@ -16,6 +16,8 @@ MUTUAL = {"tls": {"secretName": "t", "clientAuth": "required"}}
 BALANCED = {"external": {"enabled": True, "host": "kafka-$(NODE).example.com"}}
 NODE_PORTS = {"external": {"enabled": True, "type": "NodePort", "allowInsecure": True}}
 REGISTRY = {"schemaRegistry": {"enabled": True}}
+BACKUP = {"backup": {"location": "s3://backups/kafka", "secretName": "bucket"}}
+RESTORE = {"restore": {"location": "s3://backups/kafka"}}
 # The defaults of the first release, which `helm upgrade --reuse-values` uses in place of today's.
 FIRST_VALUES = {
     "replicas": 1,
@@ -56,7 +58,11 @@ def test_names_and_immutable_fields_are_those_of_the_first_release():
     assert config["log.dirs"] == "/var/lib/kafka/data/klamm"
 
 
-@pytest.mark.parametrize("values", [{}, SECURED | BALANCED, NODE_PORTS | REGISTRY], ids=["plain", "secured", "ports"])
+@pytest.mark.parametrize(
+    "values",
+    [{}, SECURED | BALANCED, NODE_PORTS | REGISTRY, SECURED | BACKUP | RESTORE],
+    ids=["plain", "secured", "ports", "recovery"],
+)
 def test_the_defaults_of_the_first_release_render_the_same(tmp_path, values):
     chart = shutil.copytree(CHART, tmp_path / "klamm")
     (chart / "values.yaml").write_text(json.dumps(FIRST_VALUES))
@@ -238,6 +244,80 @@ def test_each_node_has_an_external_service():
         assert service["spec"]["loadBalancerSourceRanges"] == more["sourceRanges"]
 
 
+def backup_pod(objects):
+    return objects["CronJob/kafka-backup"]["spec"]["jobTemplate"]["spec"]["template"]
+
+
+def test_the_backup_reaches_the_nodes_but_is_not_one_of_them():
+    values = SECURED | {"networkPolicy": {"enabled": True, "clients": []}}
+    objects = render(values | BACKUP)
+    assert pod(objects) == pod(render(values))
+    assert objects["CronJob/kafka-backup"]["spec"]["concurrencyPolicy"] == "Forbid"
+    template = backup_pod(objects)
+    labels = template["metadata"]["labels"].items()
+    assert not objects["Service/kafka"]["spec"]["selector"].items() <= labels
+    assert not objects["PodDisruptionBudget/kafka"]["spec"]["selector"]["matchLabels"].items() <= labels
+    _, rule = objects["NetworkPolicy/kafka"]["spec"]["ingress"]
+    assert rule["ports"] == [{"port": "kafka"}] and rule["from"][0]["podSelector"]["matchLabels"].items() <= labels
+    (container,) = template["spec"]["containers"]
+    assert container["args"] == ["s3://backups/kafka", "--bootstrap-server=kafka.space.svc:9092", "--keep=288"]
+    assert container["envFrom"] == [{"secretRef": {"name": "bucket"}}]
+    assert {one["name"] for one in container["volumeMounts"]} == {one["name"] for one in template["spec"]["volumes"]}
+
+
+def test_a_backup_with_its_own_login_does_not_get_the_users():
+    backup = {"location": "/backups/kafka", "clientSecretName": "own", "keep": 0, "throttle": "5M"}
+    volume = {"name": "backups", "nfs": {"server": "files", "path": "/"}}
+    mounted = {"extraVolumes": [volume], "extraVolumeMounts": [{"name": "backups", "mountPath": "/backups"}]}
+    spec = backup_pod(render(SECURED | mounted | {"backup": backup}))["spec"]
+    assert [one["secret"]["secretName"] for one in spec["volumes"] if "secret" in one] == ["own", "kafka-tls"]
+    assert volume in spec["volumes"] and spec["containers"][0]["args"][2:] == ["--throttle=5M"]
+
+
+def test_the_restore_has_the_settings_of_its_node_and_no_probe():
+    restore = {"location": "s3://a", "id": "20261230T144500Z", "remote": "s3://b", "keepTopics": ["c", "d"]}
+    objects = render(SECURED | BACKUP | {"restore": restore, "extraEnv": [{"name": "A"}]}, options=UPGRADE)
+    (first,), (node,) = (pod(objects)["spec"][kind] for kind in ("initContainers", "containers"))
+    assert first["args"] == ["s3://a", "--id=20261230T144500Z", "--keep-topic=c,d", "--remote=s3://b"]
+    assert (first["env"][2:], first["volumeMounts"]) == (node["env"], node["volumeMounts"])
+    assert first["envFrom"] == [{"secretRef": {"name": "bucket"}}] and "envFrom" not in node
+    assert "Probe" not in str(first)
+    for template in backup_pod(objects), objects["Job/kafka-check"]["spec"]["template"]:
+        assert "initContainers" not in template["spec"]
+
+
+@pytest.mark.parametrize(
+    ("node", "has_data", "answers", "outcome"),
+    [
+        (0, False, "1:9404/empty-1 2:9404/empty-2", "restores"),
+        (0, True, "1:9404/empty-1 2:9404/empty-2", "starts"),
+        (0, False, "1:9404/empty-1 2:9404/healthz", "starts"),
+        (0, False, "1:9404/empty-1", "waits"),
+        (0, False, "", "waits"),
+        (1, False, "2/9093 2:9404/healthz", "waits"),
+        (1, False, "0/9093", "starts"),
+        (1, True, "", "starts"),
+    ],
+)
+def test_only_node_0_restores_and_only_if_no_controller_has_data(tmp_path, node, has_data, answers, outcome):
+    if has_data:
+        (tmp_path / "meta.properties").touch()
+    (tmp_path / "klamm").write_text("#!/bin/sh\necho restores\n")
+    (tmp_path / "klamm").chmod(0o755)
+    script = f"""
+        export PATH="{tmp_path}:$PATH" TMPDIR="{tmp_path}" DATA_DIRECTORY="{tmp_path}"
+        KAFKA_NODE_ID={node} POD=kafka-{node} NAMESPACE=space CONTROLLERS=3
+        httpd() {{ :; }}
+        sleep() {{ echo waits; exit; }}
+        timeout() {{
+            for one in {answers}; do [[ "$*" != */kafka-${{one::1}}.kafka-nodes.space.svc${{one:1}} ]] || return 0; done
+            return 1
+        }}
+        . "{CHART}/files/restore.sh"
+    """
+    assert (run("bash", "-c", script).strip() or "starts") == outcome
+
+
 def test_as_a_dependency(tmp_path):
     shutil.copytree(CHART, tmp_path / "charts/klamm")
     dependencies = [{"name": "klamm", "version": "*", "alias": name, "condition": f"{name}.enabled"} for name in "ab"]
@@ -270,6 +350,12 @@ REFUSED = [
     (NODE_PORTS | {"fullnameOverride": "a" * 45}, "at most 44 characters"),
     ({"schemaRegistry": {"enabled": True, "port": 9404}}, "already in use"),
     (NODE_PORTS | {"schemaRegistry": {"enabled": True, "port": 9094}}, "already in use"),
+    (BACKUP, "klamm.backup.allow.anonymous"),
+    (BACKUP | TLS, "klamm.backup.allow.anonymous"),
+    (BACKUP | USERS | {"fullnameOverride": "a" * 46}, "at most 45 characters"),
+    (USERS | {"backup": {"location": "/var/tmp/backups"}}, "persistent volume"),
+    ({"restore": {"id": "20261230T144500Z", "remote": "s3://a"}}, "needs restore.location"),
+    ({"restore": {"location": "s3://a", "keepTopics": ["b"]}}, "needs restore.location and restore.remote"),
     (TLS | REGISTRY, "set users.secretName or tls.clientAuth"),
     ({"replicas": 3, "controllers": 5}, "at least that many"),
     ({"replicas": 4, "removedNodes": [3]}, "delete it from removedNodes"),

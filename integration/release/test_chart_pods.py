@@ -97,6 +97,7 @@ def test_users_and_acls_apply_inside_and_outside(pods, tls):
     pods.apply(render(SECURED | BALANCED | REGISTRY))
     Client(INTERNAL, login("admin", "one")).write("a")
     pods.apply(render(SECURED | BALANCED | REGISTRY | {"replicas": 4}))
+    assert not [node for node in range(4) if "cannot authenticate" in pods.log(node)]
     outside = Client("kafka-3.example.com:9094", login("app", "two"))
     assert outside.brokers() == {node: f"kafka-{node}.example.com:9094" for node in range(4)}
     outside.write("b")

@@ -87,8 +87,9 @@ def apply(objects, *options):
         {"replicas": 5, "controllers": 5, "serviceMonitor": {"enabled": True}, "storage": {"className": "fast"}},
         {"config": {"ssl.key.password": "x"}, "external": {"enabled": True, "type": "NodePort", "allowInsecure": True}},
         SECURED | {"external": {"enabled": True, "host": "k$(NODE).example.com", "sourceRanges": ["192.0.2.0/24"]}},
+        SECURED | {"backup": {"location": "s3://a", "secretName": "a"}, "restore": {"location": "s3://a"}},
     ],
-    ids=["default", "five", "node-ports", "secured"],
+    ids=["default", "five", "node-ports", "secured", "recovery"],
 )
 def test_objects_are_valid(values):
     apply(render(values, options=UPGRADE).values(), "--dry-run=server", "--validate=strict", "--warnings-as-errors")

@@ -3,23 +3,36 @@
 //! A backup has all records, and credentials that no API reveals. So neither `klamm.acl.dry.run` nor
 //! `allow.everyone.if.no.acl.found` grants it, and every request is checked.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use super::context::Context;
 use crate::node::failure_log::FailureKind;
-use klamm_backup::refusal_without_authorizer;
+use crate::node::security::grants::requests::alter_state;
+use klamm_backup::{refusal_without_authorizer, wire};
 use klamm_base::error::{ApiError, ErrorCode};
+use klamm_config::dynamic::{ConfigOp, LAST_BACKUP};
 use klamm_security::acl::{CLUSTER, Operation, Permission, ResourceType};
 use klamm_security::authorizer::{Requester, Rule};
+
+/// Time in which the controller has to record a complete backup.
+const RECORD_TIMEOUT_MS: i64 = 15_000;
 
 /// # Errors
 /// `CLUSTER_AUTHORIZATION_FAILED` with the fix, and those of the checkpoints.
 pub(super) async fn answer(context: &Context, field: &[u8]) -> Result<Bytes, ApiError> {
     let (broker, connection) = (&context.broker, &context.connection);
     let Some(reason) = refusal(context) else {
+        if let Some(age_ms) = wire::completed_age_ms(field) {
+            let change =
+                (LAST_BACKUP.to_owned(), ConfigOp::Set((broker.clock.now_ms() - age_ms).to_string()));
+            alter_state(broker, &[change], RECORD_TIMEOUT_MS).await?;
+        }
+        let metadata = Arc::clone(&broker.metadata);
         return broker
             .checkpoints
-            .answer(field, broker.metadata.image().offset, broker.metadata.broker_config())
+            .answer(field, move || metadata.image(), broker.metadata.broker_config())
             .await;
     };
     let (peer, principal) = (connection.peer, connection.principal().as_str());

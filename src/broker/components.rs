@@ -55,8 +55,8 @@ pub(super) async fn open(
         replica_lag_time_max_ms: config.replica_lag_time_max_ms,
         ..LogSettings::default()
     };
-    let checkpoints = Checkpoints::new(store.clone(), clock.clone());
     let logs = LogManager::open(store.clone(), story, settings)?;
+    let checkpoints = Checkpoints::new(Arc::clone(&logs), clock.clone());
     if is_rewound {
         logs.rewind();
     }

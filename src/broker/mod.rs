@@ -90,6 +90,9 @@ impl Prepared {
             DataDirectory::Kept(path) => Store::owner(path)?,
             DataDirectory::Temporary(_) => None,
         };
+        if let DataDirectory::Kept(path) = &settings.data {
+            klamm_backup::check_first_start(path, &settings.controllers)?;
+        }
         let settings = join::resolve(settings, owner.as_ref(), clock).await?;
         let sockets = SocketOptions::of(&settings.config);
         let directory = match &settings.data {

@@ -63,9 +63,15 @@ More: klamm --help, klamm help COMMAND, klamm completions SHELL, klamm version";
 
 /// The commands that are not Kafka's tools, and need no broker configuration.
 pub(crate) fn own() -> impl Iterator<Item = &'static Subcommand> {
-    [&klamm_tools::OWN[..], &klamm_sql::COMMANDS, &klamm_balance::COMMANDS, &klamm_backup::COMMANDS]
-        .into_iter()
-        .flatten()
+    [
+        &klamm_tools::OWN[..],
+        &klamm_sql::COMMANDS,
+        &klamm_balance::COMMANDS,
+        &klamm_backup::COMMANDS,
+        &super::restore::COMMANDS,
+    ]
+    .into_iter()
+    .flatten()
 }
 
 pub(super) fn overview() -> String {

@@ -34,6 +34,7 @@ mod lab;
 mod logins;
 mod protocols;
 mod registry;
+mod restore;
 mod secrets;
 mod security;
 mod service;

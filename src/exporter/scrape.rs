@@ -75,6 +75,9 @@ fn write(exporter: &Exporter, collected: &Collected) -> String {
     if let Some(registry) = broker.schemas.started() {
         registry.put_metrics(&sheet);
     }
+    if let Some(at_ms) = image.last_backup_ms() {
+        sheet.put(&table::BACKUP_TIME, &[], at_ms / 1_000);
+    }
     if let Some(remote) = broker.remote.get() {
         remote.put_metrics(&sheet);
     } else if let Ok(count @ 1..) = i64::try_from(problems::tiered_partitions(broker)) {

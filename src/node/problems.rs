@@ -197,7 +197,13 @@ pub(crate) fn lacks_tiered_storage(broker: &BrokerHandles) -> bool {
 }
 
 /// Tries tiered storage now. Unlike the other problems, the result has the object store's error.
-pub(crate) async fn probe_tiered_storage(broker: &BrokerHandles) -> Option<Problem> {
+pub(crate) async fn probe_tiered_storage(broker: &BrokerHandles, is_allowed: bool) -> Option<Problem> {
+    if !is_allowed {
+        return Some(warning(
+            "Its tiered storage was not checked.".to_owned(),
+            "That needs ALTER on the cluster.",
+        ));
+    }
     let Some(remote) = broker.remote.get() else {
         let fix = "Its log says why. Restart it with the --remote of the other nodes.";
         return Some(critical("It has no tiered storage.".to_owned(), fix));

@@ -44,6 +44,8 @@ pub struct Report {
     /// Age of the oldest record that is not in tiered storage, or 0; `None` if the node leads no partition that is copied there.
     /// Needs DESCRIBE on the cluster.
     pub uncopied_ms: Option<i64>,
+    /// Time of the cluster's newest complete backup. Needs DESCRIBE on the cluster.
+    pub backup_ms: Option<TimestampMs>,
     /// True if the user has ALTER on the cluster. Other users get only their own clients and refusals.
     pub sees_all_users: bool,
     pub clients: Vec<Client>,

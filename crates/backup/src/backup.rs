@@ -1,217 +1,177 @@
-//! `klamm backup`: downloads the checkpoints of nodes, and verifies them.
+//! `klamm backup`: adds the checkpoints of a cluster to a repository.
 
-use std::collections::BTreeMap;
-use std::io::Write as _;
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
+use std::time::Instant;
 
-use bytes::Bytes;
 use indicatif::HumanBytes;
 
-use crate::coverage::{self, View};
-use crate::error::{BackupError, Result, at, failed};
-use crate::manifest::{Checksum, Entry, FORMAT, Manifest, Node, node_directory};
-use crate::pace::{Pace, Stage};
-use crate::source::{self, Placement};
-use crate::target::NewBackup;
-use crate::wire::{Listing, Request};
-use crate::{layout, merge, room};
-use klamm_base::process::private;
-use klamm_base::process::temporary::Temporary;
-use klamm_base::types::NodeId;
-use klamm_metadata::recover::Recovery;
+use crate::capture::{Capture, Held, Scope, capture};
+use crate::coverage::{self, Census};
+use crate::error::{BackupError, Result, failed};
+use crate::manifest::{FORMAT, Manifest, Node};
+use crate::outcome::SKEW;
+use crate::pace::Pace;
+use crate::repository::Repository;
+use crate::series::{Contents, Run};
+use crate::upload::{self, Work};
+use crate::wire::{Ask, Request};
+use crate::{parallel, room, source};
 
-/// Sends a request to a node, and waits for the response.
-pub(crate) type Ask<'a> = &'a (dyn Fn(NodeId, Request) -> Result<Bytes> + Sync);
+/// Topics by which a cluster is recognized. Those of the coordinators come first, as they stay.
+const IDENTITIES_MAX: usize = 100;
 
-/// The completeness required of a backup.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Terms {
-    Complete,
-    Incomplete,
-    /// Anything, as the nodes may be cut off from the cluster.
-    Outdated,
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Terms {
+    pub is_dry_run: bool,
+    pub allows_incomplete: bool,
+    /// Number of backups to keep; `None` for all.
+    pub keep: Option<usize>,
 }
 
-/// Checkpoint on a node, which is released when this is dropped.
-struct Held<'a> {
-    node: NodeId,
-    listing: Listing,
-    ask: Ask<'a>,
-}
-
-impl Drop for Held<'_> {
-    fn drop(&mut self) {
-        // Otherwise the node removes it when it is idle.
-        drop((self.ask)(self.node, Request::End { checkpoint: self.listing.checkpoint }));
-    }
-}
-
-/// Works on all items at once. Fails with the first error that is not an interruption, if there is one.
-fn each<I: Send, T: Send>(items: Vec<I>, work: impl Fn(I) -> Result<T> + Sync) -> Result<Vec<T>> {
-    let mut results: Vec<_> = thread::scope(|scope| {
-        let threads: Vec<_> = items.into_iter().map(|item| scope.spawn(|| work(item))).collect();
-        threads
-            .into_iter()
-            .map(|one| one.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-            .collect()
-    });
-    results.sort_by_key(|result| matches!(result, Err(BackupError::Interrupted)));
-    results.into_iter().collect()
-}
-
-/// Makes the checkpoints, as close together in time as possible.
-fn hold<'a>(nodes: &[NodeId], ask: Ask<'a>) -> Result<Vec<Held<'a>>> {
-    each(nodes.to_vec(), |node| {
-        let listing = serde_json::from_slice(&ask(node, Request::Begin)?).or_else(|error| {
-            failed(format!("node {node} sent an invalid listing ({error}): use its version of klamm"))
-        })?;
-        let held = Held { node, listing, ask };
-        match held.listing.files.iter().find(|(path, _)| !layout::is_valid(path)) {
-            Some((path, _)) => {
-                failed(format!("node {node} lists the unknown file {path:?}: use its version of klamm"))
-            }
-            None => Ok(held),
-        }
-    })
-}
-
-fn describe(held: &[Held<'_>]) -> String {
-    let line = |Held { node, listing, .. }: &Held<'_>| {
-        let (files, bytes) = (listing.files.len(), HumanBytes(listing.bytes()));
-        format!("Node {node} of cluster {}: {files} files, {bytes}.\n", listing.cluster_id)
-    };
-    held.iter().map(line).collect()
-}
-
-/// Checks that the checkpoints fit into the directory and into TMPDIR. Returns their size, and a directory in TMPDIR.
-fn prepare(directory: &Path, held: &[Held<'_>]) -> Result<(u64, Temporary)> {
-    let bytes = held.iter().fold(0, |sum, one| one.listing.bytes().saturating_add(sum));
-    room::check(directory, &NewBackup::check(directory)?, bytes)?;
-    let files = held.iter().flat_map(|one| &one.listing.files).map(|(path, bytes)| (path.as_str(), *bytes));
-    Ok((bytes, room::scratch(&std::env::temp_dir(), files)?))
-}
-
-/// Checks the directories and the permission, and describes what a backup would have.
-pub(crate) fn dry_run(directory: &Path, nodes: &[NodeId], ask: Ask<'_>) -> Result<String> {
-    NewBackup::check(directory)?;
-    let held = hold(nodes, ask)?;
-    prepare(directory, &held)?;
-    Ok(describe(&held))
-}
-
-/// Backs up these nodes, and describes what the backup has.
+/// Backs up a cluster, and describes the result.
 pub(crate) fn run(
-    directory: &Path,
-    nodes: &[NodeId],
+    repository: &Repository,
+    scope: &Scope,
     terms: Terms,
     ask: Ask<'_>,
     pace: Pace<'_>,
 ) -> Result<String> {
-    NewBackup::check(directory)?;
-    let created = format!("{:.0}", jiff::Timestamp::now());
-    let held = hold(nodes, ask)?;
+    let before = Contents::read(repository)?;
+    let (created, began) = (jiff::Timestamp::now(), Instant::now());
+    let Capture { held, is_consistent } = capture(scope, &before.nodes, ask)?;
     let Some(first) = held.first() else { return failed("the cluster has no live broker".to_owned()) };
-    let (cluster_id, description) = (first.listing.cluster_id.clone(), describe(&held));
-    let (bytes, scratch) = prepare(directory, &held)?;
-    let target = NewBackup::begin(directory)?;
+    let (cluster_id, first_node) = (first.listing.cluster_id.clone(), first.node);
+    let censuses: Option<Vec<Census>> = held.iter().map(|one| one.listing.census.clone()).collect();
+    let identities = censuses.as_deref().map(identities).unwrap_or_default();
+    before.check_cluster(repository, &identities)?;
+    let mut gaps = censuses.as_deref().map(|all| check_gaps(all, terms)).transpose()?;
+    let work: Vec<_> = held.iter().map(|one| Work::of(one, &before)).collect();
+    let mut text = describe(&held, &work);
+    if let Some(directory) = &repository.directory {
+        room::check(directory, &[], work.iter().fold(0, |sum, one| one.uploaded_bytes.saturating_add(sum)))?;
+    }
+    if !is_consistent {
+        // A string takes any text.
+        let _ =
+            writeln!(text, "{SKEW} A broker is an earlier release, could not be reached, or was too slow.");
+    }
+    if terms.is_dry_run {
+        return Ok(format!("{text}{}Dry run: nothing was changed.", gaps.unwrap_or_default()));
+    }
+    drop(before);
+    let run = Run::begin(repository, created.as_second())?;
+    let is_verified = gaps.is_none() || work.iter().all(|one| one.verified_bytes > 0);
+    let nodes = copy(held, &run, scope, pace).inspect_err(|_| drop(run.save_progress()))?;
+    let created = format!("{created:.0}");
+    let mut manifest = Manifest {
+        format: FORMAT,
+        cluster_id,
+        created,
+        is_incomplete: false,
+        is_consistent,
+        identities,
+        nodes,
+    };
+    if gaps.is_none() {
+        // Earlier releases neither describe nor verify their checkpoints.
+        let all = source::verify(repository, &manifest, pace)?;
+        manifest.identities = self::identities(&all);
+        run.contents.check_cluster(repository, &manifest.identities)?;
+        gaps = Some(check_gaps(&all, terms)?);
+    }
+    text += gaps.as_deref().unwrap_or_default();
+    manifest.is_incomplete = gaps.is_some_and(|gaps| !gaps.is_empty()) || scope.committed.is_none();
+    pace.check().inspect_err(|_| drop(run.save_progress()))?;
+    run.publish(&manifest)?;
+    let age_ms = began.elapsed().as_millis().try_into().unwrap_or(u64::MAX);
+    if !manifest.is_incomplete
+        && let Err(error) = ask(first_node, Request::Complete { age_ms })
+    {
+        let _ = writeln!(text, "Warning: the cluster's metrics and console do not show this backup: {error}");
+    }
+    conclude(&run, &manifest, text, is_verified, terms)
+}
+
+/// Prunes, and adds the last lines.
+fn conclude(
+    run: &Run<'_>,
+    manifest: &Manifest,
+    text: String,
+    is_verified: bool,
+    terms: Terms,
+) -> Result<String> {
+    let state = match (manifest.is_incomplete, is_verified) {
+        (false, true) => "complete and verified",
+        (false, false) => "complete",
+        (true, true) => "verified, but INCOMPLETE",
+        (true, false) => "INCOMPLETE",
+    };
+    let (id, last) = (&run.id, format!("The backup in {} is {state}.", run.repository.shown));
+    match run.prune(terms.keep) {
+        Ok(0) => Ok(format!("{text}Its id is {id}.\n{last}")),
+        Ok(count) => Ok(format!("{text}Its id is {id}. {count} older backup(s) were deleted.\n{last}")),
+        // Credentials that cannot delete protect the backups.
+        Err(error) if terms.keep.is_none() => {
+            Ok(format!("{text}Warning: unused files were not deleted: {error}\nIts id is {id}.\n{last}"))
+        }
+        Err(error) => {
+            failed(format!("{text}Its id is {id}.\n{last}\nBut older ones were not deleted: {error}"))
+        }
+    }
+}
+
+fn identities(censuses: &[Census]) -> BTreeSet<String> {
+    let topics = censuses.iter().flat_map(|census| &census.topics);
+    let topics: BTreeSet<_> = topics.map(|(id, (name, _))| (!name.starts_with('_'), id)).collect();
+    let topics = topics.into_iter().take(IDENTITIES_MAX).map(|(_, id)| id);
+    censuses.iter().map(|census| &census.directory_id).chain(topics).cloned().collect()
+}
+
+/// Names the partitions that a restore would not bring back completely, if the terms allow any.
+fn check_gaps(censuses: &[Census], terms: Terms) -> Result<String> {
+    let all: Vec<_> = censuses.iter().collect();
+    let gaps = coverage::newest(&all).map(|newest| newest.gaps(&all)).unwrap_or_default();
+    if gaps.is_empty() || terms.allows_incomplete {
+        return Ok(gaps);
+    }
+    Err(BackupError::Failed(format!(
+        "{gaps}No backup was made. Run it again when their brokers are running and copied, replicas are in sync and none \
+         is moving, or accept the loss with --allow-incomplete."
+    )))
+}
+
+fn describe(held: &[Held<'_>], work: &[Work]) -> String {
+    let line = |(Held { node, listing, .. }, work): (&Held<'_>, &Work)| {
+        let (files, bytes, new) =
+            (listing.files.len(), HumanBytes(listing.bytes()), HumanBytes(work.uploaded_bytes));
+        format!(
+            "Node {node} of cluster {}: {files} files, {bytes}, of which {new} are new.\n",
+            listing.cluster_id
+        )
+    };
+    held.iter().zip(work).map(line).collect()
+}
+
+/// Copies all nodes at once, so that no checkpoint becomes idle.
+fn copy(held: Vec<Held<'_>>, run: &Run<'_>, scope: &Scope, pace: Pace<'_>) -> Result<Vec<Node>> {
     let has_failed = AtomicBool::new(false);
     let is_interrupted = || has_failed.load(Ordering::Relaxed) || (pace.is_interrupted)();
-    let stage = Pace { is_interrupted: &is_interrupted, ..pace }.stage("copied", bytes);
-    let nodes = each(held, |held| {
-        download(&held, directory, &stage).inspect_err(|_| has_failed.store(true, Ordering::Relaxed))
-    })?;
-    drop(stage);
-    let mut manifest = Manifest { format: FORMAT, cluster_id, created, nodes };
-    let mut opened = BTreeMap::new();
-    for node in &mut manifest.nodes {
-        let recovery = verify(directory, &manifest.cluster_id, node, scratch.path(), pace)?;
-        node.is_outdated = terms == Terms::Outdated;
-        node.metadata_end = (recovery.original_image().epoch, recovery.original_image().offset);
-        opened.insert(node.id, recovery);
-    }
-    let gaps = gaps(&manifest, opened)?;
-    let shown = directory.display();
-    if !gaps.is_empty() && terms == Terms::Complete {
-        return failed(format!(
-            "{gaps}The backup in {shown} stays unfinished. Run it again with all nodes, when replicas are in sync and none \
-             is moving, or accept the loss with --allow-incomplete."
-        ));
-    }
-    pace.check()?;
-    target.finish(&manifest)?;
-    let state = if gaps.is_empty() && terms != Terms::Outdated {
-        "complete and verified"
-    } else {
-        "verified, but INCOMPLETE"
-    };
-    Ok(format!("{description}{gaps}The backup in {shown} is {state}."))
-}
-
-/// Names the partitions that a restore would not bring back completely.
-fn gaps(manifest: &Manifest, mut opened: BTreeMap<NodeId, Recovery>) -> Result<String> {
-    let nodes = manifest.newest_first();
-    let opened: Vec<_> = nodes.iter().filter_map(|node| opened.remove(&node.id)).collect();
-    let views = View::all(&nodes, &opened)?;
-    let Some(newest) = views.first() else { return Ok(String::new()) };
-    let chosen = merge::choose(newest.image, views.iter().map(|view| view.logs));
-    Ok(coverage::gaps(&coverage::describe(newest.image, &chosen, &views)))
-}
-
-fn download(held: &Held<'_>, backup: &Path, stage: &Stage<'_>) -> Result<Node> {
-    let Held { node, listing: Listing { checkpoint, metadata_offset, topic_defaults, files, .. }, ask } =
-        held;
-    let directory = node_directory(backup, *node);
-    layout::create(&directory).map_err(at(&directory))?;
-    let mut entries = Vec::new();
-    for (index, (name, size)) in files.iter().enumerate() {
-        let path = directory.join(name);
-        let mut file = private::create_file(&path).map_err(at(&path))?;
-        let (mut checksum, mut position) = (Checksum::new(), 0);
-        while position < *size {
-            let bytes = stage.chunk_bytes().min(size - position);
-            let chunk = ask(*node, Request::Read { checkpoint: *checkpoint, file: index, position, bytes })?;
-            if chunk.len() as u64 != bytes {
-                return failed(format!(
-                    "node {node} sent {} bytes of {name} instead of {bytes}",
-                    chunk.len()
-                ));
-            }
-            checksum.add(&chunk);
-            file.write_all(&chunk).map_err(at(&path))?;
-            position += bytes;
-            stage.advance(bytes)?;
-        }
-        file.sync_all().map_err(at(&path))?;
-        entries.push(Entry { path: name.clone(), bytes: *size, sha256: checksum.text() });
-    }
-    layout::sync(&directory).map_err(at(&directory))?;
-    Ok(Node {
-        id: *node,
-        metadata_offset: *metadata_offset,
-        metadata_end: (0, 0),
-        is_outdated: false,
-        topic_defaults: topic_defaults.clone(),
-        files: entries,
+    let work = held.iter().map(|one| Work::of(one, &run.contents));
+    let bytes =
+        work.fold(0, |sum, one| one.uploaded_bytes.saturating_add(one.verified_bytes).saturating_add(sum));
+    let (stage, threads) =
+        (Pace { is_interrupted: &is_interrupted, ..pace }.stage("copied or verified", bytes), held.len());
+    parallel::map(held, threads, |held| {
+        let files =
+            upload::copy(&held, run, &stage).inspect_err(|_| has_failed.store(true, Ordering::Relaxed))?;
+        Ok(Node {
+            id: held.node,
+            metadata_offset: held.listing.metadata_offset,
+            is_outdated: scope.committed.is_none(),
+            topic_defaults: held.listing.topic_defaults.clone(),
+            files,
+        })
     })
-}
-
-/// Opens a downloaded checkpoint as a restore does, and reads every value. RocksDB's checksums are as old as the data, so
-/// they also reveal corruption on the node's disk.
-fn verify(backup: &Path, cluster_id: &str, node: &Node, scratch: &Path, pace: Pace<'_>) -> Result<Recovery> {
-    let placed = node_directory(scratch, node.id);
-    source::place(backup, node, &placed, Placement::Link, &pace.stage("read back", node.bytes()))?;
-    let checked = source::open(&placed, backup, cluster_id, node).and_then(|recovery| {
-        let stage = pace.stage("verified", node.bytes());
-        recovery.logs().store().verify(|bytes| stage.advance(bytes as u64))?;
-        Ok(recovery)
-    });
-    match checked {
-        Err(error @ (BackupError::Storage(_) | BackupError::Failed(_))) => failed(format!(
-            "the copy of node {} fails verification: {error}\nCheck that node's disk, or back up other nodes with --node if they have all its partitions",
-            node.id
-        )),
-        other => other,
-    }
 }

@@ -4,25 +4,29 @@
 //! client says so or falls silent, when a full disk needs its space, and with the node. It outlasts a connection, which
 //! a client replaces when its SASL session expires.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 
+use crate::coverage::Census;
 use crate::layout::{self, OPTIONAL, SNAPSHOTS};
+use crate::pauses::Pauses;
 use crate::wire::{CHUNK_BYTES, Listing, Request};
 use klamm_base::clock::Clock;
 use klamm_base::error::explain::unusable;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::platform::FileExt as _;
-use klamm_base::types::Offset;
 use klamm_config::BrokerConfig;
+use klamm_log::LogManager;
+use klamm_metadata::Image;
 use klamm_metadata::snapshot::static_topic_defaults;
 use klamm_storage::{CHECKPOINTS_DIRECTORY, Purpose, Store};
 
@@ -32,14 +36,17 @@ pub(crate) const IDLE_MS: i64 = 60_000;
 /// Size of deleted files from which a checkpoint gives way on a full disk. Routine compactions replace smaller ones.
 pub(crate) const PINNED_BYTES_MAX: u64 = 4 << 20;
 const CHECK_INTERVAL_MS: i64 = 1_000;
-const REQUEST_BYTES_MAX: usize = 1 << 10;
+/// Size of the values that one request verifies.
+const VERIFIED_BYTES_MAX: u64 = 64 << 20;
 /// Attempts to copy the metadata snapshots while newer ones replace them.
 const SNAPSHOT_ATTEMPTS: usize = 5;
 
 /// Checkpoints of a node.
 pub struct Checkpoints {
     store: Store,
+    logs: Arc<LogManager>,
     clock: Clock,
+    pauses: Pauses,
     held: Mutex<HashMap<u64, Arc<Checkpoint>>>,
     /// Locked while a checkpoint is made.
     making: Mutex<()>,
@@ -49,12 +56,26 @@ struct Checkpoint {
     directory: PathBuf,
     files: Vec<(String, u64)>,
     used_ms: AtomicI64,
+    /// Key at which the verification continues; `None` after the last.
+    unverified: Mutex<Option<Vec<u8>>>,
     /// True if the store accepted records at the start. A node whose disk is full already can still be backed up,
     /// until the checkpoint keeps deleted files.
     had_space: bool,
 }
 
 impl Checkpoint {
+    /// See [`Listing::origins`]. A hard link has the modification time of its file.
+    fn origins(&self, directory_id: &str) -> BTreeMap<String, String> {
+        let origin = |(path, _): &(String, u64)| {
+            let modified = fs::metadata(self.directory.join(path)).and_then(|file| file.modified()).ok()?;
+            Some((
+                path.clone(),
+                format!("{directory_id} {}", modified.duration_since(UNIX_EPOCH).ok()?.as_nanos()),
+            ))
+        };
+        self.files.iter().filter(|(path, _)| layout::is_immutable(path)).filter_map(origin).collect()
+    }
+
     /// Size of the linked files that the store in `data` has deleted.
     fn pinned_bytes(&self, data: &Path) -> u64 {
         let deleted =
@@ -79,42 +100,58 @@ fn invalid(message: impl Into<String>) -> ApiError {
     ApiError::with(ErrorCode::InvalidRequest, message)
 }
 
+fn json(value: &impl serde::Serialize) -> Result<Bytes, ApiError> {
+    let text = serde_json::to_vec(value);
+    text.map(Bytes::from).map_err(|error| ApiError::with(ErrorCode::UnknownServerError, error.to_string()))
+}
+
 impl Checkpoints {
     /// Removes the checkpoints of an earlier process.
-    pub fn new(store: Store, clock: Clock) -> Arc<Self> {
+    pub fn new(logs: Arc<LogManager>, clock: Clock) -> Arc<Self> {
+        let store = logs.store().clone();
         remove(&store.directory().join(CHECKPOINTS_DIRECTORY));
-        Arc::new(Self { store, clock, held: Mutex::default(), making: Mutex::default() })
+        let (pauses, held, making) = Default::default();
+        Arc::new(Self { store, logs, clock, pauses, held, making })
     }
 
-    /// Serves the field of a request that the caller has authorized. `metadata_offset` is that of the node's image.
+    /// Serves the field of a request that the caller has authorized. `image` returns the node's metadata.
     ///
     /// # Errors
     /// `INVALID_REQUEST`, also for a checkpoint that has ended; `KAFKA_STORAGE_ERROR`.
     pub async fn answer(
         self: &Arc<Self>,
         field: &[u8],
-        metadata_offset: Offset,
+        image: impl Fn() -> Arc<Image> + Send + 'static,
         config: Arc<BrokerConfig>,
     ) -> Result<Bytes, ApiError> {
-        let request =
-            (field.len() <= REQUEST_BYTES_MAX).then(|| serde_json::from_slice(field).ok()).flatten();
-        let request =
-            request.ok_or_else(|| invalid("invalid backup request: use the node's version of klamm"))?;
+        let request = Request::parse(field)
+            .ok_or_else(|| invalid("invalid backup request: use the node's version of klamm"))?;
         let this = Arc::clone(self);
-        let served = spawn_blocking(move || match request {
-            Request::Begin => this.begin(metadata_offset, &config),
-            Request::Read { checkpoint, file, position, bytes } => {
-                this.read(checkpoint, file, position, bytes)
+        let served = match request {
+            Request::Pause { pause } => {
+                return json(&self.pauses.begin(pause, &self.logs, &self.clock).await);
             }
-            Request::End { checkpoint } => {
+            Request::Resume { pause } => return json(&self.pauses.end(pause)),
+            // The caller records it.
+            Request::Complete { .. } => return Ok(Bytes::new()),
+            Request::Begin => spawn_blocking(move || this.begin(&image, &config)),
+            Request::Read { checkpoint, file, position, bytes } => {
+                spawn_blocking(move || this.read(checkpoint, file, position, bytes))
+            }
+            Request::Verify { checkpoint, bytes } => spawn_blocking(move || this.verify(checkpoint, bytes)),
+            Request::End { checkpoint } => spawn_blocking(move || {
                 this.end(checkpoint, "the client is done");
                 Ok(Bytes::new())
-            }
-        });
+            }),
+        };
         served.await.map_err(|error| ApiError::with(ErrorCode::UnknownServerError, error.to_string()))?
     }
 
-    fn begin(self: &Arc<Self>, metadata_offset: Offset, config: &BrokerConfig) -> Result<Bytes, ApiError> {
+    fn begin(
+        self: &Arc<Self>,
+        image: &dyn Fn() -> Arc<Image>,
+        config: &BrokerConfig,
+    ) -> Result<Bytes, ApiError> {
         let _making = self.making.lock();
         if self.held.lock().len() >= CHECKPOINTS_MAX {
             let seconds = IDLE_MS / 1_000;
@@ -128,28 +165,33 @@ impl Checkpoints {
             directory: data.join(CHECKPOINTS_DIRECTORY).join(format!("{id:016x}")),
             files: Vec::new(),
             used_ms: AtomicI64::default(),
+            unverified: Mutex::new(Some(Vec::new())),
             had_space: self.store.refusal(Purpose::Records).is_none(),
         };
+        let census = || Census::of(&image(), &self.logs, &BTreeSet::new());
+        let before = census();
         self.store.checkpoint(&checkpoint.directory)?;
+        let census = census().since(&before);
         checkpoint.files = complete(data, &checkpoint.directory).map_err(|error| unusable(data, &error))?;
         checkpoint.used_ms = self.clock.steady_ms().into();
         let cluster_id = self.store.properties().cluster_id.clone();
         let listing = Listing {
             checkpoint: id,
             cluster_id,
-            metadata_offset,
+            metadata_offset: before.position.1,
             topic_defaults: static_topic_defaults(config),
             files: checkpoint.files.clone(),
+            origins: checkpoint.origins(&census.directory_id),
+            census: Some(census),
         };
         self.held.lock().insert(id, Arc::new(checkpoint));
         self.watch(id);
         klamm_base::info!(checkpoint = id, bytes = listing.bytes(), "checkpoint for a backup created");
-        let json = serde_json::to_vec(&listing);
-        json.map(Bytes::from)
-            .map_err(|error| ApiError::with(ErrorCode::UnknownServerError, error.to_string()))
+        json(&listing)
     }
 
-    fn read(&self, id: u64, file: usize, position: u64, bytes: u64) -> Result<Bytes, ApiError> {
+    /// Returns a checkpoint, which is then not idle.
+    fn touch(&self, id: u64) -> Result<Arc<Checkpoint>, ApiError> {
         let checkpoint = self.held.lock().get(&id).cloned().ok_or_else(|| {
             invalid(format!(
                 "the checkpoint is gone, because the node restarted, ran low on disk space or got no request for {} s: \
@@ -158,6 +200,21 @@ impl Checkpoints {
             ))
         })?;
         checkpoint.used_ms.store(self.clock.steady_ms(), Ordering::Relaxed);
+        Ok(checkpoint)
+    }
+
+    /// Reads the store, with which the checkpoint shares its files.
+    fn verify(&self, id: u64, bytes: u64) -> Result<Bytes, ApiError> {
+        let checkpoint = self.touch(id)?;
+        let mut unverified = checkpoint.unverified.lock();
+        let Some(from) = unverified.clone() else { return json(&0) };
+        let (bytes, next) = self.store.verify(&from, bytes.clamp(1, VERIFIED_BYTES_MAX))?;
+        *unverified = next;
+        json(&bytes)
+    }
+
+    fn read(&self, id: u64, file: usize, position: u64, bytes: u64) -> Result<Bytes, ApiError> {
+        let checkpoint = self.touch(id)?;
         let is_inside = |size: u64| bytes <= CHUNK_BYTES && position <= size && bytes <= size - position;
         let found = checkpoint.files.get(file).filter(|(_, size)| is_inside(*size));
         let (name, _) = found.ok_or_else(|| invalid("the checkpoint has no such part of a file"))?;

@@ -3,58 +3,156 @@
 //! Nodes make their checkpoints at different moments. A replica that is in sync in the newest metadata may have been
 //! catching up in its own checkpoint, and a node may not know yet that it has left the ISR. So both must agree.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
 
 use crate::manifest::Node;
 use crate::repair::{Logs, PartitionKey, damaged, for_each_batch};
 use crate::report::Restored;
 use klamm_base::error::StorageError;
-use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, NodeId, Offset, TopicPartition};
+use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, LeaderEpoch, NodeId, Offset, TopicPartition, kafka_id};
 use klamm_log::LogManager;
 use klamm_metadata::recover::{Recovery, ShortList};
-use klamm_metadata::{Image, PartitionImage, TopicImage};
+use klamm_metadata::{Image, TopicImage};
 use klamm_records::metadata_record::Record;
 
-/// Checkpoint of a node.
-pub(crate) struct View<'a> {
-    pub image: &'a Image,
-    pub logs: &'a LogManager,
-    /// Partitions that its metadata log has, but whose logs the node may not have created yet.
-    pub unapplied: BTreeSet<PartitionKey>,
+/// The partitions as a node knows them in its checkpoint.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Census {
+    node: NodeId,
+    pub directory_id: String,
+    /// Epoch and offset of its metadata.
+    pub position: (LeaderEpoch, Offset),
     /// See [`Node::is_outdated`].
     pub is_outdated: bool,
+    /// Names and partitions by topic id.
+    pub topics: BTreeMap<String, (String, BTreeMap<i32, Replicas>)>,
 }
 
-impl<'a> View<'a> {
-    /// Views of these nodes, whose checkpoints are in the same order.
-    pub fn all(nodes: &[&Node], opened: &'a [Recovery]) -> Result<Vec<Self>, StorageError> {
-        let view = |(node, opened): (&&Node, &'a Recovery)| {
-            let (image, logs) = (opened.original_image(), opened.logs());
-            Ok(Self {
-                image,
-                logs,
-                unapplied: created_after(logs, node.metadata_offset)?,
-                is_outdated: node.is_outdated,
-            })
-        };
-        nodes.iter().zip(opened).map(view).collect()
-    }
-
-    fn node(&self) -> NodeId {
-        self.logs.store().properties().node_id
-    }
-
-    fn partition(&self, topic: &TopicImage, number: i32) -> Option<&PartitionImage> {
-        let own = self.image.topics.get(&topic.name).filter(|own| own.id == topic.id)?;
-        own.partition(number)
-    }
-
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Replicas {
+    /// The ISR and the ELR.
+    in_sync: Vec<NodeId>,
+    /// The leader, if the partition has not changed since its creation.
+    founder: Option<NodeId>,
+    has_log: bool,
     /// True if the node has created its log of the partition, or must have.
-    fn has_begun(&self, topic: &TopicImage, number: i32) -> bool {
-        self.partition(topic, number).is_some()
-            && (!self.unapplied.contains(&(topic.id, number)) || self.logs.get(topic.id, number).is_some())
+    has_begun: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Coverage {
+    Complete,
+    /// The only leader that it ever had had not begun its log, so it had no records.
+    Empty,
+    Behind,
+    Missing,
+}
+
+impl Census {
+    /// `unapplied` are partitions of the image whose logs the node may not have created yet.
+    pub fn of(image: &Image, logs: &LogManager, unapplied: &BTreeSet<PartitionKey>) -> Self {
+        let of_topic = |topic: &Arc<TopicImage>| {
+            let partitions = topic.partitions().map(|(number, partition)| {
+                let has_log = logs.get(topic.id, number).is_some();
+                let replicas = Replicas {
+                    in_sync: [&partition.isr[..], &partition.elr].concat(),
+                    founder: (partition.partition_epoch == 0).then_some(partition.leader),
+                    has_log,
+                    has_begun: has_log || !unapplied.contains(&(topic.id, number)),
+                };
+                (number, replicas)
+            });
+            (kafka_id(topic.id), (topic.name.to_string(), partitions.collect()))
+        };
+        let properties = logs.store().properties();
+        Self {
+            node: properties.node_id,
+            directory_id: kafka_id(properties.directory_id),
+            position: (image.epoch, image.offset),
+            is_outdated: false,
+            topics: image.topics.iter().map(of_topic).collect(),
+        }
     }
+
+    /// Takes the census of an opened checkpoint.
+    pub fn of_checkpoint(node: &Node, opened: &Recovery) -> Result<Self, StorageError> {
+        let unapplied = created_after(opened.logs(), node.metadata_offset)?;
+        Ok(Self {
+            is_outdated: node.is_outdated,
+            ..Self::of(opened.original_image(), opened.logs(), &unapplied)
+        })
+    }
+
+    /// Keeps what was also true at an earlier census, and so for a checkpoint between the two.
+    pub fn since(mut self, earlier: &Self) -> Self {
+        for (id, (_, partitions)) in &mut self.topics {
+            for (number, now) in partitions {
+                let then = earlier.replicas(id, *number);
+                now.has_log &= then.is_some_and(|then| then.has_log);
+                now.has_begun &= then.is_some();
+                now.in_sync
+                    .retain(|id| *id != self.node || then.is_some_and(|then| then.in_sync.contains(id)));
+            }
+        }
+        self
+    }
+
+    fn replicas(&self, topic_id: &str, number: i32) -> Option<&Replicas> {
+        self.topics.get(topic_id)?.1.get(&number)
+    }
+
+    /// Decides on a partition of this census, the newest, if these nodes are copied.
+    fn coverage(&self, topic_id: &str, number: i32, copied: &[&Self]) -> Coverage {
+        let Some(newest) = self.replicas(topic_id, number) else { return Coverage::Missing };
+        let own = || copied.iter().map(|one| (*one, one.replicas(topic_id, number)));
+        let is_in_sync = |(one, own): (&Self, Option<&Replicas>)| {
+            !one.is_outdated
+                && newest.in_sync.contains(&one.node)
+                && own.is_some_and(|own| own.has_log && own.in_sync.contains(&one.node))
+        };
+        if own().any(is_in_sync) {
+            Coverage::Complete
+        } else if own()
+            .any(|(one, own)| newest.founder == Some(one.node) && own.is_none_or(|own| !own.has_begun))
+        {
+            Coverage::Empty
+        } else if own().any(|(_, own)| own.is_some_and(|own| own.has_log)) {
+            Coverage::Behind
+        } else {
+            Coverage::Missing
+        }
+    }
+
+    /// Names the partitions of this census, the newest, that these nodes do not have completely, in a line for each cause.
+    /// Empty if they have all.
+    pub fn gaps(&self, copied: &[&Self]) -> String {
+        let line = |wanted: Coverage, problem: &str| {
+            let of_topics = self.topics.iter().flat_map(|(id, (name, partitions))| {
+                let found =
+                    partitions.keys().filter(move |number| self.coverage(id, **number, copied) == wanted);
+                found.map(move |number| (name, *number))
+            });
+            let names: Vec<_> = BTreeSet::from_iter(of_topics)
+                .iter()
+                .map(|(name, number)| format!("{name}-{number}"))
+                .collect();
+            (!names.is_empty())
+                .then(|| format!("{} partition(s) {problem}: {}.\n", names.len(), ShortList(&names)))
+        };
+        let lines = [
+            line(Coverage::Missing, "are missing"),
+            line(Coverage::Behind, "were not in sync on the copied nodes, and lack records"),
+        ];
+        lines.into_iter().flatten().collect()
+    }
+}
+
+/// Returns the census with the latest metadata; the first of equal ones.
+pub(crate) fn newest<'a>(all: &[&'a Census]) -> Option<&'a Census> {
+    all.iter().rev().copied().max_by_key(|one| one.position)
 }
 
 /// The partitions that the metadata log creates after this offset.
@@ -78,45 +176,23 @@ fn created_after(logs: &LogManager, offset: Offset) -> Result<BTreeSet<Partition
     Ok(created)
 }
 
-/// Describes each partition of `newest`, the metadata that is restored.
-pub(crate) fn describe(newest: &Image, chosen: &Logs, views: &[View<'_>]) -> Vec<Restored> {
+/// Describes each partition of `image`, which is that of the newest census.
+pub(crate) fn describe(image: &Image, chosen: &Logs, copied: &[&Census]) -> Vec<Restored> {
+    let Some(newest) = newest(copied) else { return Vec::new() };
     let mut restored = Vec::new();
-    for topic in newest.topics.iter() {
+    for topic in image.topics.iter() {
+        let id = kafka_id(topic.id);
         for (number, partition) in topic.partitions() {
-            let is_in_sync = |view: &View<'_>| {
-                let lists =
-                    |one: &PartitionImage| one.isr.contains(&view.node()) || one.elr.contains(&view.node());
-                !view.is_outdated
-                    && lists(partition)
-                    && view.partition(topic, number).is_some_and(lists)
-                    && view.logs.get(topic.id, number).is_some()
-            };
-            // The only leader that it ever had had not begun its log, so it had no records.
-            let is_new = partition.partition_epoch == 0
-                && views.iter().any(|view| view.node() == partition.leader && !view.has_begun(topic, number));
-            let log = chosen.get(&(topic.id, number));
+            let (coverage, log) = (newest.coverage(&id, number, copied), chosen.get(&(topic.id, number)));
             let offsets = log.map(|log| log.offsets()).map(|offsets| offsets.log_start..offsets.log_end);
             let source = log.map_or(partition.leader, |log| log.shared.store.properties().node_id);
             restored.push(Restored {
                 partition: TopicPartition { topic: Arc::clone(&topic.name), partition: number },
-                offsets: offsets.or(is_new.then_some(0..0)),
+                offsets: offsets.or((coverage == Coverage::Empty).then_some(0..0)),
                 source: format!("node {source}"),
-                is_behind: !is_new && !views.iter().any(is_in_sync),
+                is_behind: [Coverage::Behind, Coverage::Missing].contains(&coverage),
             });
         }
     }
     restored
-}
-
-/// Names the partitions that are not complete, in a line for each cause. Empty if all are.
-pub(crate) fn gaps(partitions: &[Restored]) -> String {
-    let line = |has_copy: bool, problem: &str| {
-        let found = partitions.iter().filter(|one| one.is_behind && one.offsets.is_some() == has_copy);
-        let names: Vec<_> = found.map(|one| one.partition.to_string()).collect();
-        (!names.is_empty())
-            .then(|| format!("{} partition(s) {problem}: {}.\n", names.len(), ShortList(&names)))
-    };
-    let lines =
-        [line(false, "are missing"), line(true, "were not in sync on the copied nodes, and lack records")];
-    lines.into_iter().flatten().collect()
 }

@@ -9,7 +9,7 @@ use klamm_client::failure::Failure;
 /// Error with its cause and its fix.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    #[error("Interrupted. Run the command again to start over.")]
+    #[error("Interrupted. Run the same command again.")]
     Interrupted,
     #[error("{0}")]
     Failed(String),
@@ -33,9 +33,8 @@ pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> BackupError {
 }
 
 /// Error for a backup that cannot be trusted.
-pub(crate) fn damaged(path: &Path, problem: &str) -> BackupError {
+pub(crate) fn damaged(what: &str, problem: &str) -> BackupError {
     BackupError::Failed(format!(
-        "the backup is damaged: {} {problem}. Use another copy of it",
-        path.display()
+        "the backup is damaged: {what} {problem}. Use another copy of it, or an older one with --id"
     ))
 }

@@ -10,17 +10,22 @@ use klamm_config::meta_properties;
 pub(crate) const STORE: &str = "store";
 pub(crate) const SNAPSHOTS: &str = "__cluster_metadata-0";
 pub(crate) const LAST_COMMIT: &str = "last-commit";
+pub(crate) const DYNAMIC_TLS: &str = "dynamic-tls.json";
 /// Files that a node may have beside its store.
-pub(crate) const OPTIONAL: [&str; 2] = ["dynamic-tls.json", "imported-directories"];
-/// All entries but `meta.properties`.
-pub(crate) const ENTRIES: [&str; 5] = [STORE, SNAPSHOTS, LAST_COMMIT, OPTIONAL[0], OPTIONAL[1]];
+pub(crate) const OPTIONAL: [&str; 2] = [DYNAMIC_TLS, "imported-directories"];
+/// Marks a directory that was restored as the only voter, until its first start.
+pub(crate) const SINGLE_VOTER: &str = "restored-as-single-voter";
+/// All entries of a restored directory but `meta.properties`.
+pub(crate) const ENTRIES: [&str; 6] = [STORE, SNAPSHOTS, LAST_COMMIT, OPTIONAL[0], OPTIONAL[1], SINGLE_VOTER];
+
+/// True for a file name without special characters.
+pub(crate) fn is_plain(name: &str) -> bool {
+    name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(&byte))
+}
 
 /// True for the path of such a file. It cannot lead out of its directory.
 pub(crate) fn is_valid(path: &str) -> bool {
-    let is_plain = |name: &str| {
-        name.starts_with(|first: char| first.is_ascii_alphanumeric())
-            && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(&byte))
-    };
     match path.split_once('/') {
         Some((directory, name)) => [STORE, SNAPSHOTS].contains(&directory) && is_plain(name),
         None => [meta_properties::FILE, LAST_COMMIT].contains(&path) || OPTIONAL.contains(&path),

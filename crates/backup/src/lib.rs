@@ -1,43 +1,64 @@
 //! `klamm backup` and `klamm restore`.
 //!
-//! A backup is a directory with a checkpoint of each broker, and a manifest that is written last. A restore turns it into
-//! the data directory of a new single-node cluster, which has the most advanced replica of each partition.
+//! Invariants:
 //!
-//! - on a node: `checkpoints` makes and serves checkpoints; [`wire`] has the requests for them, and `access` a rule
-//!   for who may send them;
-//! - `backup` downloads and verifies them; `manifest` and `layout` describe the files;
-//! - `restore` checks the files and opens them (`source`), and copies partitions between nodes (`merge`);
-//! - `coverage` finds incomplete partitions, `retention` expired records, and `room` a lack of disk space;
-//! - `bucket` restores from tiered storage instead, whose logs `tiered` finds;
-//! - [`repair`] reconciles the coordinators' state with the partitions, also for `klamm recover`;
-//! - [`target`]: directories that become valid with their last file; [`report`]: what came back; [`pace`]: throttle,
-//!   progress and interruption; `command`: the command lines.
+//! 1. A backup is one point in time: no broker acknowledges a write while the checkpoints are made (`capture`). So it has
+//!    the causes of all that it has.
+//! 2. A backup exists once its manifest does. Its files are written before, never change, and are deleted after the last
+//!    manifest that names them (`series`).
+//! 3. A restore changes no source until the result is verified, and its directory starts only when it is finished
+//!    ([`target`]).
+//! 4. The new cluster reuses no leader epoch, producer id or schema id, and does not mix with nodes of the lost one
+//!    (`founding`, [`repair`]).
+//! 5. What does not come back, and who will process records again, is reported (`outcome`).
+//!
+//! Modules:
+//!
+//! - on a node: `checkpoints` and `pauses` serve the requests in [`wire`]; `access` has a rule for who may send them;
+//! - `backup` runs `capture` and `upload`; `coverage` finds incomplete partitions;
+//! - `repository` is the location of backups, with a `manifest` for each; `layout` names the files of a node;
+//! - `restore` is the pipeline. Its sources are `source` (a backup) and `bucket` with `tiered` (tiered storage). `merge`
+//!   and `extend` plan the logs, [`repair`] reconciles the coordinators with them, also for `klamm recover`, and
+//!   `founding` writes and verifies the cluster;
+//! - `retention` finds expired records, and `room` a lack of disk space; [`report`] has the table of partitions;
+//! - [`pace`]: throttle, progress and interruption; `parallel`: threads; `command`, `nodes`: the command lines.
 
 mod access;
 mod backup;
 mod bucket;
+mod capture;
 mod checkpoints;
 mod command;
 mod coverage;
 mod error;
+mod extend;
+mod founding;
 mod layout;
 mod manifest;
 mod merge;
+mod nodes;
+mod outcome;
 pub mod pace;
+mod parallel;
+mod pauses;
 pub mod repair;
 pub mod report;
+mod repository;
 mod restore;
 mod retention;
 mod room;
+mod series;
 mod source;
 pub mod target;
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "a test")]
 mod tests;
 mod tiered;
+mod upload;
 pub mod wire;
 
 pub use access::refusal_without_authorizer;
 pub use checkpoints::Checkpoints;
-pub use command::COMMANDS;
+pub use command::{COMMANDS, RestoreSources};
 pub use error::BackupError;
+pub use founding::{Member, check_first_start};

@@ -1,25 +1,21 @@
-//! `manifest.json`: the files of a backup with their checksums.
+//! The manifest of a backup: its files with their checksums.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::io::{self, Read as _};
-use std::path::{Path, PathBuf};
 
 use ring::digest;
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Result, at, damaged, failed};
+use crate::error::{Result, damaged, failed};
 use crate::layout::{self, LAST_COMMIT};
-use klamm_base::types::{LeaderEpoch, NodeId, Offset};
+use klamm_base::types::{NodeId, Offset, TimestampMs};
 use klamm_config::meta_properties;
 
-pub(crate) const FILE: &str = "manifest.json";
-/// Name of the manifest until the backup is complete.
-pub(crate) const UNFINISHED: &str = "backup.unfinished";
-pub(crate) const FORMAT: u32 = 1;
+/// Format 1 is a directory with one backup, whose files are in `node-ID/`.
+pub(crate) const FORMAT: u32 = 2;
+/// Directory of the files of format 2.
+pub(crate) const FILES: &str = "files";
 const NODE_PREFIX: &str = "node-";
-/// Enough for more than a million files.
-const BYTES_MAX: u64 = 256 << 20;
+const ID_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Manifest {
@@ -27,6 +23,15 @@ pub(crate) struct Manifest {
     pub cluster_id: String,
     /// Time of the checkpoints, in RFC 3339.
     pub created: String,
+    /// True if it lacks partitions or their latest records. Format 1 does not say.
+    #[serde(default)]
+    pub is_incomplete: bool,
+    /// True if the checkpoints are known to be one point in time.
+    #[serde(default)]
+    pub is_consistent: bool,
+    /// Ids of directories and topics. Unlike its own id, they tell a cluster from a new one with the same configuration.
+    #[serde(default)]
+    pub identities: BTreeSet<String>,
     pub nodes: Vec<Node>,
 }
 
@@ -36,9 +41,6 @@ pub(crate) struct Node {
     pub id: NodeId,
     /// Offset up to which the node had applied the metadata log before its checkpoint began.
     pub metadata_offset: Offset,
-    /// Epoch and offset of the last metadata record in the checkpoint, which may be much later. Verification finds them.
-    #[serde(default)]
-    pub metadata_end: (LeaderEpoch, Offset),
     /// True if the quorum did not confirm that any copied node had its metadata. The node may then have left any ISR.
     #[serde(default)]
     pub is_outdated: bool,
@@ -54,6 +56,13 @@ pub(crate) struct Entry {
     pub path: String,
     pub bytes: u64,
     pub sha256: String,
+    /// Name of its copy in the repository.
+    #[serde(default)]
+    pub object: String,
+    /// Directory id and modification time of an immutable file. Its path is not unique, as a node that is started from an
+    /// older copy of its directory reuses file numbers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
 }
 
 /// Checksum of a file.
@@ -73,8 +82,19 @@ impl Checksum {
     }
 }
 
-pub(crate) fn node_directory(backup: &Path, id: NodeId) -> PathBuf {
-    backup.join(format!("{NODE_PREFIX}{id}"))
+/// Id of the backup of a time, in seconds. Ids sort like their times.
+pub(crate) fn id_at(second: i64) -> String {
+    jiff::Timestamp::from_second(second).unwrap_or_default().strftime(ID_FORMAT).to_string()
+}
+
+/// Time of the id with which a name begins.
+pub(crate) fn second_of(name: &str) -> Option<i64> {
+    let time = jiff::civil::DateTime::strptime(ID_FORMAT, name.get(..id_at(0).len())?).ok()?;
+    Some(jiff::tz::Offset::UTC.to_timestamp(time).ok()?.as_second())
+}
+
+pub(crate) fn node_directory(id: NodeId) -> String {
+    format!("{NODE_PREFIX}{id}")
 }
 
 /// Id of the node that a directory of this name belongs to.
@@ -82,88 +102,65 @@ pub(crate) fn node_of(name: &str) -> Option<NodeId> {
     name.strip_prefix(NODE_PREFIX)?.parse().ok()
 }
 
+/// True for the name of a file that a backup of format 2 has written.
+pub(crate) fn is_object(name: &str) -> bool {
+    let name = name.strip_prefix(FILES).and_then(|rest| rest.strip_prefix('/'));
+    name.is_some_and(|name| layout::is_plain(name) && second_of(name).is_some())
+}
+
 impl Node {
     pub fn bytes(&self) -> u64 {
         self.files.iter().fold(0, |sum, file| sum.saturating_add(file.bytes))
     }
-
-    /// Checks that the node's directory has exactly these files, with these sizes.
-    fn check_files(&self, backup: &Path) -> Result<()> {
-        let directory = node_directory(backup, self.id);
-        let mut unlisted: BTreeSet<_> =
-            layout::paths(&directory).map_err(at(&directory))?.into_iter().collect();
-        for Entry { path, bytes, .. } in &self.files {
-            if !layout::is_valid(path) {
-                return Err(damaged(&backup.join(FILE), &format!("has the invalid path {path:?}")));
-            }
-            let file = directory.join(path);
-            if !unlisted.remove(path) {
-                return Err(damaged(&file, "is missing"));
-            }
-            let found = file.metadata().map_err(at(&file))?.len();
-            if found != *bytes {
-                return Err(damaged(&file, &format!("has {found} bytes instead of {bytes}")));
-            }
-        }
-        let mut required = [meta_properties::FILE, LAST_COMMIT, "store/CURRENT"].into_iter();
-        match (unlisted.first(), required.find(|path| self.files.iter().all(|file| file.path != *path))) {
-            (Some(path), _) => Err(damaged(&directory.join(path), "is not in the manifest")),
-            (None, Some(path)) => Err(damaged(&directory.join(path), "is missing")),
-            (None, None) => Ok(()),
-        }
-    }
 }
 
 impl Manifest {
-    /// The nodes, beginning with the one that is restored.
-    pub fn newest_first(&self) -> Vec<&Node> {
-        let mut nodes: Vec<_> = self.nodes.iter().collect();
-        nodes.sort_by_key(|node| std::cmp::Reverse((node.metadata_end, node.metadata_offset)));
-        nodes
+    pub fn files(&self) -> impl Iterator<Item = &Entry> {
+        self.nodes.iter().flat_map(|node| &node.files)
     }
 
-    /// Reads the manifest of a backup, and checks the names and sizes of all files.
-    pub fn read(backup: &Path) -> Result<Self> {
-        let (path, shown) = (backup.join(FILE), backup.display());
-        let mut text = Vec::new();
-        match File::open(&path).and_then(|file| file.take(BYTES_MAX).read_to_end(&mut text)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound && backup.join(UNFINISHED).exists() => {
-                return failed(format!("the backup in {shown} is unfinished: run klamm backup again"));
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return failed(format!("{shown} has no {FILE}: name a directory that klamm backup wrote"));
-            }
-            read => read.map_err(at(&path))?,
-        };
-        let manifest = Self::parse(&path, text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text))?;
-        let mut unlisted: BTreeSet<_> =
-            layout::names(backup).map_err(at(backup))?.iter().filter_map(|name| node_of(name)).collect();
-        for node in &manifest.nodes {
-            if !unlisted.remove(&node.id) {
-                return Err(damaged(&node_directory(backup, node.id), "is missing"));
-            }
-            node.check_files(backup)?;
-        }
-        match unlisted.first() {
-            Some(id) => Err(damaged(&node_directory(backup, *id), "is not in the manifest")),
-            None => Ok(manifest),
-        }
+    pub fn bytes(&self) -> u64 {
+        self.nodes.iter().fold(0, |sum, node| sum.saturating_add(node.bytes()))
     }
 
-    fn parse(path: &Path, text: &[u8]) -> Result<Self> {
+    pub fn created_ms(&self) -> TimestampMs {
+        self.created.parse().map_or(0, jiff::Timestamp::as_millisecond)
+    }
+
+    /// Reads and checks a manifest. `shown` names it in errors.
+    pub fn parse(shown: &str, text: &[u8]) -> Result<Self> {
         #[derive(Deserialize)]
         struct Versioned {
             format: u32,
         }
 
-        let invalid = |error: serde_json::Error| damaged(path, &format!("is invalid ({error})"));
+        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+        let invalid = |error: serde_json::Error| damaged(shown, &format!("is invalid ({error})"));
         let Versioned { format } = serde_json::from_slice(text).map_err(invalid)?;
-        if format != FORMAT {
-            let shown = path.display();
+        if !(1..=FORMAT).contains(&format) {
             return failed(format!(
                 "{shown} has format {format}, and this klamm reads format {FORMAT}: upgrade klamm"
             ));
         }
-        serde_json::from_slice(text).map_err(invalid)
+        let mut manifest: Self = serde_json::from_slice(text).map_err(invalid)?;
+        let ids: BTreeSet<_> = manifest.nodes.iter().map(|node| node.id).collect();
+        if ids.is_empty() || ids.len() < manifest.nodes.len() {
+            return Err(damaged(shown, "lists no node, or one twice"));
+        }
+        for node in &mut manifest.nodes {
+            for file in &mut node.files {
+                if format == 1 {
+                    file.object = format!("{}/{}", node_directory(node.id), file.path);
+                }
+                if !layout::is_valid(&file.path) || !(format == 1 || is_object(&file.object)) {
+                    return Err(damaged(shown, &format!("has an invalid path for {:?}", file.path)));
+                }
+            }
+            let mut required = [meta_properties::FILE, LAST_COMMIT, "store/CURRENT"].into_iter();
+            if let Some(path) = required.find(|path| node.files.iter().all(|file| file.path != *path)) {
+                return Err(damaged(shown, &format!("lacks {path} of node {}", node.id)));
+            }
+        }
+        Ok(manifest)
     }
 }

@@ -46,8 +46,15 @@ pub(crate) fn warn(output: &mut (dyn Write + Send), expired: &[String]) -> io::R
     Ok(format!(" {POSTPONE_RETENTION}"))
 }
 
-/// Names the partitions in which a node without a configuration file deletes records by age at `now_ms`.
-pub(crate) fn expired(image: &Image, node: NodeId, logs: &Logs, now_ms: TimestampMs) -> Vec<String> {
+/// Names the partitions in which a node without a configuration file deletes records at `now_ms`. `remote` returns the first
+/// segment of a log that comes from tiered storage.
+pub(crate) fn expired(
+    image: &Image,
+    node: NodeId,
+    logs: &Logs,
+    remote: impl Fn(PartitionKey) -> Option<Oldest>,
+    now_ms: TimestampMs,
+) -> Vec<String> {
     let oldest_ms = |key| {
         let state = logs.get(&key)?.tier_state();
         // The age of records in tiered storage is unknown here.
@@ -57,17 +64,9 @@ pub(crate) fn expired(image: &Image, node: NodeId, logs: &Logs, now_ms: Timestam
         let oldest = state.segments.iter().find(|one| one.bytes > 0 && one.end > state.local_start);
         oldest.map(|one| one.largest_timestamp)
     };
-    let oldest = |key| oldest_ms(key).map(|timestamp_ms| Oldest { timestamp_ms, later_bytes: None });
-    expired_by(image, node, oldest, now_ms)
-}
-
-/// Like [`expired`], by each partition's first segment.
-pub(crate) fn expired_by(
-    image: &Image,
-    node: NodeId,
-    oldest: impl Fn(PartitionKey) -> Option<Oldest>,
-    now_ms: TimestampMs,
-) -> Vec<String> {
+    let oldest = |key| {
+        remote(key).or_else(|| oldest_ms(key).map(|timestamp_ms| Oldest { timestamp_ms, later_bytes: None }))
+    };
     let none = BTreeMap::new();
     let stored = |resource: ConfigResource| image.config(&resource).map_or(&none, |values| &**values);
     let (broker, _) = BrokerConfig::default()

@@ -6,22 +6,17 @@ use std::path::{Path, PathBuf};
 use indicatif::HumanBytes;
 
 use crate::error::{Result, at, failed};
-use crate::layout;
 use klamm_base::platform;
 use klamm_base::process::temporary::Temporary;
 
 const TMPDIR_FIX: &str = "set TMPDIR to another directory";
-/// An opened checkpoint has a copy of its WAL, and the files that RocksDB flushes from it.
-const SCRATCH_COPIES: u64 = 2;
 
-/// Makes a directory in `parent`, the TMPDIR, in which checkpoints with these files can be opened.
-pub(crate) fn scratch<'a>(parent: &Path, files: impl Iterator<Item = (&'a str, u64)>) -> Result<Temporary> {
-    let copied = files.filter(|(path, _)| !layout::is_immutable(path));
-    let bytes = copied.fold(0, |sum, (_, bytes)| bytes.saturating_add(sum));
+/// Makes a directory in `parent`, the TMPDIR, with room for these bytes.
+pub(crate) fn scratch(parent: &Path, bytes: u64) -> Result<Temporary> {
     let scratch = Temporary::create(parent).or_else(|error| {
         failed(format!("cannot make a temporary directory in {} ({error}): {TMPDIR_FIX}", parent.display()))
     })?;
-    require(parent, bytes.saturating_mul(SCRATCH_COPIES), TMPDIR_FIX)?;
+    require(parent, bytes, TMPDIR_FIX)?;
     Ok(scratch)
 }
 

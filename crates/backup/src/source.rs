@@ -1,86 +1,130 @@
 //! Opens the checkpoints in a backup, which is only read.
 
-use std::fs::{self, File};
-use std::io::{Read as _, Write as _};
+use std::fs;
+use std::io::Write as _;
 use std::path::Path;
 
-use crate::error::{Result, at, damaged};
-use crate::layout;
-use crate::manifest::{Checksum, Entry, Node, node_directory};
-use crate::pace::Stage;
+use crate::coverage::Census;
+use crate::error::{BackupError, Result, at, damaged};
+use crate::manifest::{Checksum, Entry, Manifest, Node, node_directory};
+use crate::pace::{Pace, Stage};
+use crate::repository::Repository;
+use crate::{layout, parallel, room};
 use klamm_base::process::private;
+use klamm_base::process::temporary::Temporary;
 use klamm_config::cluster::Controllers;
 use klamm_metadata::recover::Recovery;
+
+/// Chunks in one request to the object store.
+const RANGE_CHUNKS: u64 = 4;
 
 /// How a checkpoint becomes a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Placement {
     /// All files are copied durably.
-    Copy,
-    /// Files that RocksDB never changes are linked, which needs little space.
-    Link,
+    Lasting,
+    /// Local files that RocksDB never changes are linked, which needs little space.
+    Temporary,
 }
 
-/// Makes `to` a data directory with a node's checkpoint, and verifies the checksum of every file.
-pub(crate) fn place(
-    backup: &Path,
+/// Makes a directory in TMPDIR with room for these checkpoints.
+pub(crate) fn scratch<'a>(
+    repository: &Repository,
+    nodes: impl Iterator<Item = &'a Node>,
+) -> Result<Temporary> {
+    // An opened checkpoint has a copy of its WAL, and the files that RocksDB flushes from it.
+    let copies = |file: &Entry| {
+        if layout::is_immutable(&file.path) { repository.directory.is_none().into() } else { 2 }
+    };
+    let sizes = nodes.flat_map(|node| &node.files).map(|file| file.bytes.saturating_mul(copies(file)));
+    room::scratch(&std::env::temp_dir(), sizes.fold(0, u64::saturating_add))
+}
+
+/// Makes `to` a data directory with a node's checkpoint, verifies the checksum of every file, and opens it.
+pub(crate) fn open(
+    repository: &Repository,
+    cluster_id: &str,
     node: &Node,
-    to: &Path,
-    placement: Placement,
+    (to, placement): (&Path, Placement),
     stage: &Stage<'_>,
-) -> Result<()> {
-    let directory = std::path::absolute(node_directory(backup, node.id)).map_err(at(backup))?;
+) -> Result<Recovery> {
     layout::create(to).map_err(at(to))?;
-    for entry in &node.files {
-        let (from, to) = (directory.join(&entry.path), to.join(&entry.path));
-        if placement == Placement::Link && layout::is_immutable(&entry.path) {
-            read(&from, entry, stage, |_| Ok(()))?;
+    parallel::map(node.files.iter().collect(), parallel::TRANSFERS, |entry| {
+        let to = to.join(&entry.path);
+        let is_linked = placement == Placement::Temporary && layout::is_immutable(&entry.path);
+        if let Some(directory) = repository.directory.as_ref().filter(|_| is_linked) {
+            read(repository, entry, stage, |_| Ok(()))?;
+            let from = std::path::absolute(directory.join(&entry.object)).map_err(at(directory))?;
             #[expect(deprecated, reason = "its replacement is specific to the operating system")]
-            fs::soft_link(&from, &to).map_err(at(&to))?;
-            continue;
+            return fs::soft_link(from, &to).map_err(at(&to));
         }
         let mut file = private::create_file(&to).map_err(at(&to))?;
-        read(&from, entry, stage, |chunk| file.write_all(chunk).map_err(at(&to)))?;
-        if placement == Placement::Copy {
-            file.sync_all().map_err(at(&to))?;
-        }
+        read(repository, entry, stage, |chunk| file.write_all(chunk).map_err(at(&to)))?;
+        if placement == Placement::Lasting { file.sync_all().map_err(at(&to)) } else { Ok(()) }
+    })?;
+    layout::sync(to).map_err(at(to))?;
+    let recovery = Recovery::examine(to, &Controllers::ThisNode)?;
+    let (store, shown) = (recovery.logs().store(), format!("node {} in {}", node.id, repository.shown));
+    let found = store.properties();
+    if (found.node_id, found.cluster_id.as_str()) != (node.id, cluster_id) {
+        return Err(damaged(
+            &shown,
+            &format!("belongs to node {} of cluster {}", found.node_id, found.cluster_id),
+        ));
     }
-    layout::sync(to).map_err(at(to))
+    if store.has_lost_synced_writes() {
+        return Err(damaged(&shown, "lacks acknowledged writes"));
+    }
+    Ok(recovery)
 }
 
 fn read(
-    path: &Path,
+    repository: &Repository,
     entry: &Entry,
     stage: &Stage<'_>,
     mut visit: impl FnMut(&[u8]) -> Result<()>,
 ) -> Result<()> {
-    let file = File::open(path).map_err(at(path))?;
-    let (mut checksum, mut chunk) = (Checksum::new(), Vec::new());
-    let mut left = entry.bytes;
-    while left > 0 {
-        let bytes = left.min(stage.chunk_bytes());
-        chunk.clear();
-        (&file).take(bytes).read_to_end(&mut chunk).map_err(at(path))?;
+    let (mut checksum, mut position) = (Checksum::new(), 0);
+    while position < entry.bytes {
+        let end = entry.bytes.min(position + stage.chunk_bytes() * RANGE_CHUNKS);
+        let chunk =
+            repository.runtime.block_on(repository.bucket()?.get_range(&entry.object, position..end))?;
         checksum.add(&chunk);
         visit(&chunk)?;
-        stage.advance(bytes)?;
-        left -= bytes;
+        stage.advance(end - position)?;
+        position = end;
     }
-    let is_intact = checksum.text().eq_ignore_ascii_case(&entry.sha256);
-    if is_intact { Ok(()) } else { Err(damaged(path, "does not match its checksum")) }
+    if checksum.text().eq_ignore_ascii_case(&entry.sha256) {
+        return Ok(());
+    }
+    let problem = "does not match its checksum; while it exists, later backups may share it";
+    Err(damaged(&repository.show(&entry.object), problem))
 }
 
-/// Opens a placed checkpoint, and checks that it is this node's and has every commit.
-pub(crate) fn open(placed: &Path, backup: &Path, cluster_id: &str, node: &Node) -> Result<Recovery> {
-    let recovery = Recovery::examine(placed, &Controllers::ThisNode)?;
-    let (store, directory) = (recovery.logs().store(), node_directory(backup, node.id));
-    let found = store.properties();
-    if (found.node_id, found.cluster_id.as_str()) != (node.id, cluster_id) {
-        let problem = format!("belongs to node {} of cluster {}", found.node_id, found.cluster_id);
-        return Err(damaged(&directory, &problem));
-    }
-    if store.has_lost_synced_writes() {
-        return Err(damaged(&directory, "lacks acknowledged writes"));
-    }
-    Ok(recovery)
+/// Opens each checkpoint as a restore does, and reads every value. RocksDB's checksums are as old as the data, so they also
+/// reveal corruption on the node's disk.
+pub(crate) fn verify(repository: &Repository, manifest: &Manifest, pace: Pace<'_>) -> Result<Vec<Census>> {
+    repository.check_files(manifest)?;
+    let of_node = |node: &Node| {
+        let scratch = scratch(repository, [node].into_iter())?;
+        let place = (&*scratch.path().join(node_directory(node.id)), Placement::Temporary);
+        let opened =
+            open(repository, &manifest.cluster_id, node, place, &pace.stage("read back", node.bytes()))?;
+        let stage = pace.stage("verified", node.bytes());
+        let mut next = Some(Vec::new());
+        while let Some(from) = next {
+            let bytes;
+            (bytes, next) = opened.logs().store().verify(&from, stage.chunk_bytes())?;
+            stage.advance(bytes)?;
+        }
+        Ok(Census::of_checkpoint(node, &opened)?)
+    };
+    let explained = |node: &Node| match of_node(node) {
+        Err(BackupError::Storage(error)) => Err(BackupError::Failed(format!(
+            "the copy of node {} fails verification: {error}\nCheck that node's disk, and back up to a new location",
+            node.id
+        ))),
+        other => other,
+    };
+    manifest.nodes.iter().map(explained).collect()
 }

@@ -2,13 +2,12 @@
 //! may remove what is there.
 
 use std::fs::{self, File, TryLockError};
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use crate::error::{BackupError, Result, at, failed};
+use crate::error::{Result, at, failed};
 use crate::layout::{self, ENTRIES};
-use crate::manifest::{self, Manifest};
 use crate::pace::Pace;
+use crate::repository::NEWEST;
 use klamm_base::process::private;
 use klamm_base::types::SECRETS_DIRECTORY;
 use klamm_config::meta_properties;
@@ -17,7 +16,11 @@ use klamm_config::meta_properties;
 pub(crate) const STAGING: &str = "restore.unfinished";
 
 /// Returns the entries that an interrupted run has left. Refuses a directory with any others.
-fn leftovers(directory: &Path, marker: &str, is_own: impl Fn(&str) -> bool) -> Result<Vec<PathBuf>> {
+pub(crate) fn leftovers(
+    directory: &Path,
+    marker: &str,
+    is_own: impl Fn(&str) -> bool,
+) -> Result<Vec<PathBuf>> {
     let mut names = layout::names(directory).map_err(at(directory))?;
     names.retain(|name| !["lost+found", SECRETS_DIRECTORY].contains(&name.as_str()));
     let is_unfinished = names.iter().any(|name| name == marker);
@@ -25,65 +28,33 @@ fn leftovers(directory: &Path, marker: &str, is_own: impl Fn(&str) -> bool) -> R
     let shown = directory.display();
     let found = match names.iter().find(|name| !is_unfinished || !is_own(name)) {
         None => return Ok(names.iter().map(|name| directory.join(name)).collect()),
-        Some(_) if directory.join(manifest::FILE).exists() => "a complete backup".to_owned(),
+        Some(_) if directory.join(NEWEST).exists() => "a complete backup".to_owned(),
         Some(_) if directory.join(meta_properties::FILE).exists() => "the data of a node".to_owned(),
         Some(name) => format!("{name:?}"),
     };
     failed(format!("{shown} holds {found}, and nothing is overwritten: choose an empty or missing directory"))
 }
 
-/// Creates and locks a directory, and removes the leftovers that `find` returns.
-fn claim(directory: &Path, find: fn(&Path) -> Result<Vec<PathBuf>>) -> Result<File> {
+/// Creates and locks a directory, and removes what an interrupted restore has left.
+fn claim(directory: &Path) -> Result<File> {
     private::create_directory(directory).map_err(at(directory))?;
     let lock = File::open(directory).map_err(at(directory))?;
     // Some network file systems cannot lock a directory.
     if let Err(TryLockError::WouldBlock) = lock.try_lock() {
         return failed(format!("another klamm writes to {}: wait until it is done", directory.display()));
     }
-    find(directory)?.iter().try_for_each(|path| layout::remove(path).map_err(at(path)))?;
+    NewDataDirectory::check(directory)?.iter().try_for_each(|path| layout::remove(path).map_err(at(path)))?;
     Ok(lock)
 }
 
 /// Fsyncs a directory, and its entry in a parent that this user can read.
-fn sync(directory: &Path) -> Result<()> {
+pub(crate) fn sync(directory: &Path) -> Result<()> {
     File::open(directory).and_then(|file| file.sync_all()).map_err(at(directory))?;
     File::open(directory.join("..")).map_or(Ok(()), |parent| parent.sync_all()).map_err(at(directory))
 }
 
 fn rename(from: &Path, to: &Path) -> Result<()> {
     fs::rename(from, to).map_err(at(to))
-}
-
-/// Directory of a backup that is being written.
-pub(crate) struct NewBackup {
-    directory: PathBuf,
-    marker: File,
-    _lock: File,
-}
-
-impl NewBackup {
-    /// Checks a directory without a change.
-    pub fn check(directory: &Path) -> Result<Vec<PathBuf>> {
-        leftovers(directory, manifest::UNFINISHED, |name| manifest::node_of(name).is_some())
-    }
-
-    pub fn begin(directory: &Path) -> Result<Self> {
-        let lock = claim(directory, Self::check)?;
-        let marker = private::create_file(&directory.join(manifest::UNFINISHED)).map_err(at(directory))?;
-        sync(directory)?;
-        Ok(Self { directory: directory.to_owned(), marker, _lock: lock })
-    }
-
-    /// Writes the manifest. The files are durable by now.
-    pub fn finish(mut self, manifest: &Manifest) -> Result<()> {
-        let marker = self.directory.join(manifest::UNFINISHED);
-        let text =
-            serde_json::to_string_pretty(manifest).map_err(|error| BackupError::Failed(error.to_string()))?;
-        writeln!(self.marker, "{text}").and_then(|()| self.marker.sync_all()).map_err(at(&marker))?;
-        sync(&self.directory)?;
-        rename(&marker, &self.directory.join(manifest::FILE))?;
-        sync(&self.directory)
-    }
 }
 
 /// Data directory that is being restored.
@@ -105,7 +76,7 @@ impl NewDataDirectory {
     /// # Errors
     /// As [`Self::check`], and if another restore runs.
     pub fn begin(directory: &Path) -> Result<Self> {
-        let lock = claim(directory, Self::check)?;
+        let lock = claim(directory)?;
         let staging = directory.join(STAGING);
         // The marker goes last: a broker would start a new cluster in an empty directory.
         private::create_directory(&staging).map_err(at(&staging))?;

@@ -26,6 +26,8 @@ pub(crate) struct Tiered {
     pub start: RemoteStart,
     /// Offsets, as text, that are known to be lost.
     pub lost: Vec<String>,
+    /// Offsets within the log whose objects are missing or incomplete.
+    pub missing: Vec<Range<Offset>>,
     pub oldest: Option<Oldest>,
     /// False if the last segment may be another cluster's.
     pub is_confirmed: bool,
@@ -125,6 +127,7 @@ async fn find_log(
         lost: describe(&known, &start, &missing, deleted_end, &left_out),
         oldest: oldest(segments(&own, |_| true), start.log_start..start.log_end),
         is_confirmed: newest.is_none_or(|newest| history.confirms(newest)),
+        missing,
         start,
     })
 }

@@ -3,24 +3,60 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use klamm_base::types::Offset;
+use crate::coverage::Census;
+use crate::error::{Result, failed};
+use klamm_base::types::{NodeId, Offset};
 
 /// Tag of the field in the request and in the response. Apache Kafka numbers its tags from 0.
 pub const TAG: u16 = klamm_protocol::tags::BACKUP;
 /// Largest part of a file in one response.
 pub(crate) const CHUNK_BYTES: u64 = 1 << 20;
+const REQUEST_BYTES_MAX: usize = 1 << 10;
 
+/// Sends a request to a node, and waits for the response.
+pub(crate) type Ask<'a> = &'a (dyn Fn(NodeId, Request) -> Result<Bytes> + Sync);
+
+/// Earlier releases know only `Begin`, `Read` and `End`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum Request {
+    /// Withholds the acknowledgements of writes. The response is true if the in-sync replicas have all earlier ones.
+    Pause { pause: u64 },
+    /// Ends a pause. The response is false if it had ended before.
+    Resume { pause: u64 },
     /// Makes a checkpoint. The response is its [`Listing`].
     Begin,
     /// Reads a part of a file, by its index in the listing. The response is the bytes.
     Read { checkpoint: u64, file: usize, position: u64, bytes: u64 },
+    /// Reads the next values of the store, which checks them. The response is their size, and 0 after the last.
+    Verify { checkpoint: u64, bytes: u64 },
     /// Removes the checkpoint. The response is empty.
     End { checkpoint: u64 },
+    /// Reports a complete backup, whose checkpoints have this age. The response is empty.
+    Complete { age_ms: u64 },
+}
+
+impl Request {
+    pub fn parse(field: &[u8]) -> Option<Self> {
+        (field.len() <= REQUEST_BYTES_MAX).then(|| serde_json::from_slice(field).ok()).flatten()
+    }
+
+    /// Sends a request whose response is JSON.
+    pub fn send<T: DeserializeOwned>(self, node: NodeId, ask: Ask<'_>) -> Result<T> {
+        serde_json::from_slice(&ask(node, self)?).or_else(|error| {
+            failed(format!("node {node} sent an invalid response ({error}): use its version of klamm"))
+        })
+    }
+}
+
+/// Returns the age of a backup in milliseconds, if the request reports that it is complete.
+pub fn completed_age_ms(field: &[u8]) -> Option<i64> {
+    let Request::Complete { age_ms } = Request::parse(field)? else { return None };
+    age_ms.try_into().ok()
 }
 
 /// Contents of a checkpoint.
@@ -35,6 +71,12 @@ pub(crate) struct Listing {
     pub topic_defaults: BTreeMap<String, String>,
     /// Paths in a data directory, with their sizes.
     pub files: Vec<(String, u64)>,
+    /// For each immutable file, its [origin](crate::manifest::Entry::origin).
+    #[serde(default)]
+    pub origins: BTreeMap<String, String>,
+    /// `None` from an earlier release.
+    #[serde(default)]
+    pub census: Option<Census>,
 }
 
 impl Listing {

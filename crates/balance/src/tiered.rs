@@ -38,7 +38,7 @@ pub async fn check(cluster: &Cluster, found: &Survey, moves: &[Move]) -> Result<
     for (id, topics) in receivers.into_iter().filter(|(id, _)| live.contains(id)) {
         let Some(Problem { is_critical, cause, fix }) = flaw(cluster, id).await? else { continue };
         if !is_critical {
-            note(&format!("broker {id} has a problem. {cause}"));
+            note(&format!("broker {id}: {cause} {fix}"));
             continue;
         }
         let topics = named(&topics.into_iter().collect::<Vec<_>>());

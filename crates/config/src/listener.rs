@@ -205,9 +205,10 @@ pub fn listeners(config: &BrokerConfig) -> Result<Vec<Listener>, ConfigError> {
         };
         let advertised = match advertised.remove(&name) {
             Some(endpoint) => reachable(&endpoint, port)?,
+            None if protocol == SecurityProtocol::Plaintext => None,
             // Certificates and tickets are for names, so that clients need this one.
-            None if protocol != SecurityProtocol::Plaintext && is_name(&host) => Some((host.clone(), port)),
-            None => None,
+            None if is_name(&host) => Some((host.clone(), port)),
+            None => voter_address(config, &name),
         };
         let kind =
             if is_controllers(config, &name) { ListenerKind::Controller } else { ListenerKind::Broker };
@@ -235,6 +236,13 @@ pub fn controller_listener(config: &BrokerConfig) -> Result<Option<(String, Secu
         let protocol = map.get(&name).copied().unwrap_or(SecurityProtocol::Plaintext);
         (name, protocol)
     }))
+}
+
+/// Returns this node's entry in `controller.quorum.voters`, if the other voters use this listener.
+fn voter_address(config: &BrokerConfig, listener: &str) -> Option<(String, u16)> {
+    config.controller_listener_names.first().filter(|name| name.eq_ignore_ascii_case(listener))?;
+    let own = config.quorum_voters().into_iter().find(|voter| voter.id == config.node_id)?;
+    Some((own.host, own.port))
 }
 
 /// True if a host is neither an IP address nor every interface.
@@ -493,6 +501,15 @@ mod tests {
             (
                 &[("listeners", "SSL://kafka1:1,SASL_SSL://10.0.0.1:2")],
                 &["SSL://kafka1:1 as kafka1:1", "SASL_SSL://10.0.0.1:2"],
+            ),
+            (
+                &[
+                    ("listeners", "SSL://:1,CONTROLLER://:2"),
+                    ("listener.security.protocol.map", "SSL:SSL,CONTROLLER:SSL"),
+                    ("node.id", "2"),
+                    ("controller.quorum.voters", "1@kafka1:2,2@kafka2:2"),
+                ],
+                &["SSL://:1", "CONTROLLER://:2 as kafka2:2"],
             ),
             (&[("advertised.listeners", "PLAINTEXT://:9092")], &["PLAINTEXT://localhost:9092"]),
         ];

@@ -18,6 +18,7 @@
 //! - `conditional` appends only at an expected end of the log, for writers that decide on what they have read.
 //! - `tier` lets a [`RemoteLog`] move the oldest records to tiered storage, and serves reads of them from it.
 //! - `removal` is the gate of all deletions. `strays` and `preserve` keep what may be destroyed by mistake.
+//! - A [`Pause`] withholds acknowledgements, so that a backup of several nodes is one point in time.
 //! - [`LogImport`] fills a log from Apache Kafka's files.
 //! - `compaction` keeps the newest record of each key in compacted topics.
 //! - [`batch`](klamm_protocol::batch) encodes and decodes record batches, and [`compression`](klamm_protocol::compression) their records.
@@ -34,6 +35,7 @@ mod in_place;
 mod leadership;
 mod manager;
 mod partition;
+mod pause;
 mod pending;
 mod preserve;
 mod producers;
@@ -70,6 +72,7 @@ pub use leadership::{
 };
 pub use manager::{LogManager, LogSettings, RetentionClock};
 pub use partition::Partition;
+pub use pause::Pause;
 pub use pending::PendingAppend;
 pub use read::record_at_least;
 pub use removal::{Permit, Reason, Removals, Removed};

@@ -108,6 +108,7 @@ impl LogManager {
             remote: OnceLock::new(),
             removals: Removals::default(),
             preservation: Preservation::default(),
+            gate: Arc::default(),
         });
         let config = Arc::new(TopicConfig::default());
         let mut topics: HashMap<Uuid, Topic> = HashMap::new();

@@ -13,6 +13,7 @@ use uuid::Uuid;
 use super::checkpoint::Checkpoints;
 use super::epochs::{EpochChanges, Epochs};
 use super::leadership::{Brokers, LeaderContext};
+use super::pause::Gate;
 use super::pending::{PendingAppend, closed};
 use super::preserve::Preservation;
 use super::producers::{Producers, Verdict};
@@ -58,6 +59,7 @@ pub struct Shared {
     pub(crate) checkpoints: Checkpoints,
     pub(crate) removals: Removals,
     pub(crate) preservation: Preservation,
+    pub(crate) gate: Arc<Gate>,
     /// Set if this broker has tiered storage.
     pub(crate) remote: OnceLock<Weak<dyn RemoteLog>>,
 }

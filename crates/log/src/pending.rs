@@ -46,6 +46,17 @@ impl PendingAppend {
                 .wait_for_high_watermark(self.appended.last_offset + 1, self.leaderships_ended)
                 .await?;
         }
+        self.partition.shared.gate.pass().await;
+        Ok(self.appended)
+    }
+
+    /// Waits until the batch may be acknowledged with `acks=1`.
+    ///
+    /// # Errors
+    /// When it was not stored.
+    pub async fn stored(mut self) -> Result<Appended, ApiError> {
+        (&mut self).await?;
+        self.partition.shared.gate.pass().await;
         Ok(self.appended)
     }
 }

@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::image::{ConfigResource, Delta, Image, PartitionImage, ResourceType, TopicImage, may_be_tiered};
 use klamm_base::error::StorageError;
 use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, NodeId};
-use klamm_config::dynamic::GRANTED;
+use klamm_config::dynamic::is_state;
 use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_log::{CleanerSettings, FollowerAssignment, LeaderAssignment, LogManager, Partition};
 
@@ -251,9 +251,7 @@ impl<'a> TopicConfigs<'a> {
 pub(crate) fn broker_config(image: &Image, fixed: &BrokerConfig, node_id: NodeId) -> BrokerConfig {
     let values = |resource| -> BTreeMap<String, String> {
         let all = image.config(&resource).into_iter().flat_map(|values| values.iter());
-        all.filter(|(name, _)| !name.starts_with(GRANTED))
-            .map(|(name, value)| (name.clone(), value.clone()))
-            .collect()
+        all.filter(|(name, _)| !is_state(name)).map(|(name, value)| (name.clone(), value.clone())).collect()
     };
     let (cluster, own) = (values(ConfigResource::cluster()), values(ConfigResource::broker(node_id)));
     let (config, errors) = fixed.with_stored(&cluster, &own);

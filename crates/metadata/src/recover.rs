@@ -5,7 +5,6 @@
 //! only replica of each partition. Its records are kept, committed or not; records that only other nodes had are
 //! lost.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
@@ -13,7 +12,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::follow::load;
-use super::image::{BrokerImage, ConfigResource, Image, LOST, PartitionImage, ResourceType};
+use super::image::{BrokerImage, ConfigResource, Image, PartitionImage, ResourceType};
 use super::loader::Loader;
 use super::snapshot;
 use klamm_base::error::StorageError;
@@ -96,9 +95,7 @@ impl Recovery {
             ..Report::default()
         };
         let original_image = loader.image().clone();
-        let image = without_other_nodes(&original_image, local, &mut report)
-            .and_then(|image| with_later_epochs(&image, log.logs()))
-            .map_err(|problem| StorageError::Damaged(problem.to_string()))?;
+        let image = recovered(&original_image, local, log.logs(), &mut report)?;
         Ok(Self { log, durable_state, voter, original_image, image, report })
     }
 
@@ -125,24 +122,6 @@ impl Recovery {
         &self.report
     }
 
-    /// Sets those of these broker keys for the whole new cluster that it does not set yet, and returns them.
-    ///
-    /// # Errors
-    /// Returns an error if the metadata rejects them.
-    #[doc(hidden)]
-    pub fn add_defaults(
-        &mut self,
-        defaults: &BTreeMap<String, String>,
-    ) -> Result<BTreeMap<String, String>, StorageError> {
-        let (cluster, mut added) = (ConfigResource::cluster(), defaults.clone());
-        added.retain(|name, _| self.image.config(&cluster).is_none_or(|set| !set.contains_key(name)));
-        for (name, value) in &added {
-            let applied = self.image.apply(&setting(&cluster, name, Some(value)));
-            applied.map_err(|problem| StorageError::Damaged(problem.to_string()))?;
-        }
-        Ok(added)
-    }
-
     /// Writes the new cluster.
     ///
     /// # Errors
@@ -152,6 +131,26 @@ impl Recovery {
             snapshot::values(&self.image).map_err(|problem| StorageError::Write(problem.to_string()))?;
         self.log.restart_as_only_voter(&self.durable_state, self.voter, values.into_iter())
     }
+}
+
+/// Returns the metadata in which a node with these logs is the only one, and leads in unused epochs.
+///
+/// # Errors
+/// Returns an error if the image contradicts itself.
+#[doc(hidden)]
+pub fn only_node(image: &Image, local: ReplicaKey, logs: &LogManager) -> Result<Image, StorageError> {
+    recovered(image, local, logs, &mut Report::default())
+}
+
+fn recovered(
+    image: &Image,
+    local: ReplicaKey,
+    logs: &LogManager,
+    report: &mut Report,
+) -> Result<Image, StorageError> {
+    without_other_nodes(image, local, report)
+        .and_then(|image| with_later_epochs(&image, logs))
+        .map_err(|problem| StorageError::Damaged(problem.to_string()))
 }
 
 /// Voters in the log, or in the configuration if the log names none.
@@ -210,7 +209,9 @@ fn without_other_nodes(
     Ok(restored)
 }
 
-fn setting(resource: &ConfigResource, name: &str, value: Option<&str>) -> Record {
+/// Returns the record that sets or deletes a key.
+#[doc(hidden)]
+pub fn setting(resource: &ConfigResource, name: &str, value: Option<&str>) -> Record {
     Record::from(ConfigRecord {
         resource_type: resource.kind.id(),
         resource_name: resource.name.to_string(),
@@ -240,7 +241,7 @@ fn is_only_replica(partition: &PartitionImage, local: ReplicaKey) -> bool {
     partition.replicas == [id]
         && partition.isr == [id]
         && partition.leader == id
-        && !partition.directories.contains(&LOST)
+        && partition.directories.iter().all(|directory| *directory == local.directory_id)
 }
 
 /// Makes this node the leader and only replica of a partition.

@@ -480,6 +480,6 @@ pub(crate) async fn blocking<T: Send + 'static>(
 }
 
 fn log_stranger(peer: &Peer, call: &wire::Call) {
-    let advice = "check its data directory, and this node's --join or controller.quorum.*, and whether `klamm recover` has separated them";
+    let advice = "check its data directory, and this node's --join or controller.quorum.*, and whether `klamm recover` or `klamm restore` has separated them. After a restore, start the restored node first, and then the others with empty directories";
     error!(address = %peer.address(), own_cluster = %call.cluster_id, advice, "controller belongs to another cluster");
 }

@@ -24,6 +24,14 @@ pub(crate) fn are_forked(one: LeaderEpoch, other: LeaderEpoch) -> bool {
     one > 0 && other > 0 && (one - other).abs() > RECOVERY_EPOCHS / 2
 }
 
+/// Returns the first epoch of a restored cluster. It is forked from `last`, the lost cluster's, and from a new cluster's, and
+/// most likely from that of another restore.
+pub(crate) fn first_epoch(last: LeaderEpoch, random: u16) -> LeaderEpoch {
+    const CHOICES: LeaderEpoch = 100;
+    let recoveries = 1 + (last / RECOVERY_EPOCHS + LeaderEpoch::from(random) % (CHOICES - 1)) % CHOICES;
+    recoveries * RECOVERY_EPOCHS + 1
+}
+
 #[derive(Default)]
 pub(crate) struct Lineage {
     /// Epoch whose leader has passed the check, and has served every fetch since.
@@ -114,6 +122,17 @@ fn contradicts(theirs: &Progress, own: &Batch, epoch: LeaderEpoch) -> bool {
 mod tests {
     use super::*;
     use crate::SnapshotId;
+
+    #[test]
+    fn a_restored_cluster_is_forked_from_the_lost_one_and_from_a_new_one() {
+        for last in (0..=110).map(|recoveries| recoveries * RECOVERY_EPOCHS + 5_000) {
+            let firsts = (0..200).map(|random| first_epoch(last, random));
+            assert!(
+                firsts.into_iter().all(|first| are_forked(first, last) && are_forked(first, 1)),
+                "{last}"
+            );
+        }
+    }
 
     #[test]
     fn a_leader_needs_the_same_bytes_unless_it_admits_a_loss_or_has_only_a_snapshot() {

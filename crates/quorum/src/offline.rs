@@ -10,14 +10,15 @@ use super::core::message::{SnapshotContents, SnapshotId};
 use super::disk::{Disk, damaged, for_each_batch, local_key};
 use super::election::ReplicaKey;
 use super::files::{SnapshotFiles, SnapshotReader};
-use super::lineage::RECOVERY_EPOCHS;
+use super::lineage::{RECOVERY_EPOCHS, first_epoch};
 use super::voters::{Voter, Voters};
+use crate::VersionRange;
 use klamm_base::clock::Clock;
 use klamm_base::error::StorageError;
-use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, LeaderEpoch, Offset};
+use klamm_base::types::{CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, LeaderEpoch, Offset};
 use klamm_config::meta_properties::StoreOptions;
-use klamm_log::{LogManager, LogSettings, Partition};
-use klamm_storage::Store;
+use klamm_log::{LogManager, LogSettings, Partition, Reason};
+use klamm_storage::{Durability, Key, Ops, Store};
 
 /// Metadata log of a data directory. The directory stays locked while this value lives.
 pub struct OfflineLog {
@@ -117,6 +118,37 @@ impl OfflineLog {
             voters: Some(Voters::only(voter)),
             kraft_version: super::control::KRAFT_VERSION,
         };
+        self.disk.files.write(id, &contents, self.disk.clock.now_ms(), values)
+    }
+
+    /// Replaces the metadata log by that of a new cluster with these records, in a directory that is not in use yet. Its voter
+    /// is this node, or with a static quorum those of the configuration. `random` chooses an epoch with which the nodes of
+    /// earlier clusters do not mix.
+    ///
+    /// # Errors
+    /// Returns an error if the store or the snapshot cannot be written.
+    pub fn start_over(
+        self,
+        is_dynamic: bool,
+        random: u16,
+        values: impl Iterator<Item = Bytes>,
+    ) -> Result<(), StorageError> {
+        let durable_state = self.disk.durable_state()?;
+        let last = durable_state.election.epoch.max(durable_state.log.last_epoch());
+        self.logs.delete(CLUSTER_METADATA_TOPIC_ID, &[0], Reason::Unused)?;
+        self.logs.create(CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, 0, Arc::default())?;
+        let mut ops = Ops::new();
+        ops.delete(&Key::QuorumState);
+        self.disk.store.commit_blocking(ops, Durability::Disk)?;
+        self.disk.files.delete_before(Offset::MAX)?;
+        let voter =
+            Voter { key: self.local(), endpoints: Vec::new(), kraft_versions: VersionRange::SUPPORTED };
+        let dynamic = SnapshotContents {
+            voters: Some(Voters::only(voter)),
+            kraft_version: super::control::KRAFT_VERSION,
+        };
+        let contents = if is_dynamic { dynamic } else { SnapshotContents::default() };
+        let id = SnapshotId { epoch: first_epoch(last, random), end_offset: 1 };
         self.disk.files.write(id, &contents, self.disk.clock.now_ms(), values)
     }
 }

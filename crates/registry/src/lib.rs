@@ -22,6 +22,7 @@ mod subject;
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "a test")]
 mod tests;
+mod used_ids;
 mod validate;
 mod wire;
 
@@ -31,6 +32,7 @@ pub use error::Code;
 pub use parsed::AnySchema;
 pub use record::{Record, Unreadable, check_key};
 pub use state::{Applied, Registry, Settings};
+pub use used_ids::UsedIds;
 pub use validate::{Part, Strategy, Validation, Validator, Violation};
 pub use wire::SchemaId;
 

@@ -56,6 +56,12 @@ impl SegmentCopy<'_> {
     async fn copy(&self, view: &View, attempt: &mut Attempt) -> Result<View, RemoteError> {
         let Self { tier, log, state, local, start, .. } = *self;
         tier.claim_for_upload().await?;
+        // An offline registry must not fill the disk. A restore then lacks the newest schemas, but reuses no id.
+        if let Err(error) = tier.journal.save_schemas(&tier.bucket).await
+            && tier.metrics.should_log("schemas", tier.clock().steady_ms())
+        {
+            klamm_base::warn!(%error, "cannot save the schemas to tiered storage before a segment");
+        }
         let bytes =
             usize::try_from(local.bytes).unwrap_or(usize::MAX).clamp(UPLOAD_BYTES_MIN, 2 * PART_BYTES);
         // The semaphore is never closed.

@@ -15,8 +15,10 @@ use tokio::sync::{OnceCell, watch};
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
+use super::bucket::Bucket;
 use super::record::{self, metadata_partition};
 use super::segment::{Event, Segment};
+use super::snapshot::SavedSchemas;
 use super::view::{View, last_copied};
 use super::{Host, RemoteError};
 use klamm_base::error::ErrorCode;
@@ -70,6 +72,9 @@ pub(crate) trait Journal: Send + Sync {
 
     /// Returns the segment of any partition whose copy began last, among those that are copied.
     fn last_copied(&self) -> Reply<'_, Option<Arc<Segment>>>;
+
+    /// Saves the schemas that are registered by now to a claimed bucket, unless snapshots are off.
+    fn save_schemas<'a>(&'a self, bucket: &'a Bucket) -> Reply<'a, ()>;
 
     /// Appends events of a partition, and returns a view with them. After an error they may be appended, even later.
     fn publish(&self, partition: TopicIdPartition, events: Vec<Event>) -> Reply<'_, View>;
@@ -160,11 +165,18 @@ pub(crate) struct TopicJournal {
     /// Clients for requests, and for fetches, which would delay those.
     clients: OnceCell<[Arc<Cluster>; 2]>,
     state: watch::Sender<State>,
+    pub schemas: SavedSchemas,
 }
 
 impl TopicJournal {
     pub fn new(host: Arc<Host>, settings: TopicSettings) -> Self {
-        Self { host, settings, clients: OnceCell::new(), state: watch::Sender::default() }
+        Self {
+            host,
+            settings,
+            clients: OnceCell::new(),
+            state: watch::Sender::default(),
+            schemas: SavedSchemas::default(),
+        }
     }
 
     async fn clients(&self) -> Result<&[Arc<Cluster>; 2], Failure> {
@@ -430,6 +442,16 @@ impl TopicJournal {
 }
 
 impl Journal for TopicJournal {
+    fn save_schemas<'a>(&'a self, bucket: &'a Bucket) -> Reply<'a, ()> {
+        Box::pin(async move {
+            let Host { metadata, clock, .. } = &*self.host;
+            if metadata.broker_config().number("klamm.remote.snapshot.interval.ms") == Some(0) {
+                return Ok(());
+            }
+            self.schemas.save(self.client().await?, &metadata.image(), bucket, clock).await.map(drop)
+        })
+    }
+
     fn id(&self) -> Option<Uuid> {
         self.host.metadata.image().topics.get(TOPIC).map(|topic| topic.id)
     }

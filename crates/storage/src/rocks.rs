@@ -262,14 +262,25 @@ impl Rocks {
         &self,
         mut entry: impl FnMut(&[u8], &[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
+        self.each_from(&[], |key, value| entry(key, value).map(|()| true)).map(drop)
+    }
+
+    /// Like [`Self::each`], from a key on and until `entry` returns false. It then returns the key at which to continue.
+    pub(crate) fn each_from<E: From<StorageError>>(
+        &self,
+        from: &[u8],
+        mut entry: impl FnMut(&[u8], &[u8]) -> Result<bool, E>,
+    ) -> Result<Option<Vec<u8>>, E> {
         let mut options = ReadOptions::default();
         options.fill_cache(false);
         options.set_iterate_upper_bound(internal_key::PREFIX);
-        for item in self.db.iterator_opt(IteratorMode::Start, options) {
+        for item in self.db.iterator_opt(IteratorMode::From(from, rocksdb::Direction::Forward), options) {
             let (key, value) = item.map_err(|error| self.read_error(&error))?;
-            entry(&key, &value)?;
+            if !entry(&key, &value)? {
+                return Ok(Some([&key[..], &[0]].concat()));
+            }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Creates a checkpoint: a point-in-time copy of the database that shares its files.

@@ -90,12 +90,12 @@ def serve(name: str, directory: str) -> Iterator[Broker]:
             process.terminate()
 
 
-def fill(broker: Broker, topic: str, gigabytes: int) -> None:
+def fill(broker: Broker, topic: str, megabytes: int) -> None:
     broker.tool(f"topics --create --topic {topic}")
     lines = b"".join(os.urandom(LINE_BYTES // 2).hex()[1:].encode() + b"\n" for _ in range(1_000))
     with subprocess.Popen(["kcat", "-P", "-b", broker.address, "-t", topic], stdin=subprocess.PIPE) as kcat:
         assert kcat.stdin
-        for _ in range(gigabytes * 1_000):
+        for _ in range(megabytes):
             kcat.stdin.write(lines)
     assert kcat.returncode == 0
 
@@ -122,15 +122,16 @@ def main() -> None:
     for name in sys.argv[2:] or ["klamm", "Apache Kafka"]:
         with tempfile.TemporaryDirectory() as directory:
             with serve(name, directory) as broker:
-                fill(broker, "measured", gigabytes)
+                fill(broker, "measured", gigabytes * 1_000)
             # The restart ends the memory and the background work of the writes.
             with serve(name, directory) as broker:
                 if name != "klamm":
-                    fill(broker, "warm-up", 1)
+                    fill(broker, "warm-up", 1_000)
                     tier(broker, "warm-up")
                 for step, cost in zip(["upload", "read"], tier(broker, "measured"), strict=True):
                     cpu, rate = cost.cpu_seconds / gigabytes, gigabytes * 1_000 / cost.seconds
                     print(f"| {name} | {step} | {cpu:.2f} s | {rate:.0f} | {cost.more_mb:.0f} MB |", flush=True)
 
 
-main()
+if __name__ == "__main__":
+    main()

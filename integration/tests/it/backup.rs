@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -14,7 +15,7 @@ use integration::cluster::{Cluster, Kind, Layout, Voters};
 use integration::committed::{Text, read_all};
 use integration::load::{Identity, ProducedBatch, Session, Shape, produce};
 use integration::transactions::{PARTITIONS, TOPIC, WRITERS, Work, under_transactions};
-use integration::{Klamm, Output, binary, until};
+use integration::{Klamm, Output, binary, http, until};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 const FEW_PARTITIONS: [&str; 4] =
@@ -81,6 +82,66 @@ fn write(routes: &Routes, topic: &str, partition: i32, count: i32) {
     });
 }
 
+/// Checks that a restored cluster has the first transactions of each writer, with all their records and offsets.
+fn check_whole_transactions(routes: &Routes, all: &BTreeSet<Text>, report: &Output) {
+    let restored = records(routes, TOPIC);
+    let last: BTreeMap<_, _> =
+        restored.iter().map(transaction_of).collect::<BTreeSet<_>>().into_iter().collect();
+    let is_restored = |record: &&Text| transaction_of(record).1 <= last[&transaction_of(record).0];
+    assert_eq!(restored, all.iter().filter(is_restored).cloned().collect());
+    assert!(restored.len() < all.len());
+    for writer in 0..i64::from(WRITERS) {
+        // A writer commits the number of its transaction as the offset.
+        let offset = committed_offset(routes, &format!("group-{writer}"), TOPIC);
+        assert_eq!(offset, last[&writer].min(reported_end(report, TOPIC)));
+    }
+}
+
+#[test]
+fn a_static_quorum_comes_back_with_whole_transactions_and_its_configuration() {
+    let mut cluster = Cluster::start(Layout::three(Kind::Klamm, Voters::Fixed).quick());
+    let (here, address, routes) = (cluster.scratch().to_owned(), cluster.node(1).address(), cluster.routes());
+    // No node has all partitions, so the backup needs the checkpoints of several.
+    routes.create_topic(TOPIC, PARTITIONS, 1, &[("min.insync.replicas", "1")]);
+    routes.create_topic("replicated", 1, 3, &[]);
+    write(&routes, "replicated", 0, 0);
+    let pace = Duration::from_millis(2);
+    let work =
+        Work { routes: routes.clone(), resends: false, freezes: false, has_kafka: false, pace, seed: 1 };
+    under_transactions(work, |progress, _| {
+        let await_ended =
+            |count| until("transactions", PATIENCE, || (progress.ended() >= count).then_some(()));
+        await_ended(60);
+        until("a backup that is one point in time", PATIENCE, || {
+            let made = attempt(&here, &format!("backup copy --keep 1 --bootstrap-server {address}"));
+            (made.code == 0 && !made.stdout.contains("Warning")).then_some(())
+        });
+        await_ended(progress.ended() + 20);
+    });
+    let (all, replicated) = (records(&routes, TOPIC), records(&routes, "replicated"));
+    until("the time of the backup on another node", PATIENCE, || {
+        let page = http::get(&format!("{}/metrics", cluster.node(3).admin_url()))?.body;
+        let seconds = page.lines().find_map(|line| line.strip_prefix("klamm_backup_timestamp_seconds "))?;
+        seconds.parse::<f64>().ok().filter(|seconds| *seconds > 0.0)
+    });
+    (1..=3).for_each(|id| cluster.kill9(id));
+    (1..=3).for_each(|id| cluster.wipe(id));
+
+    let report = run(&here, &format!("restore copy --config {}", cluster.node(2).properties().display()));
+    report.contains("Only then start node(s) 1, 3").lacks("Warning");
+    let first = cluster.node(2).controller_address();
+    cluster.launch(2);
+    cluster.until("the restored node to listen", |_| TcpStream::connect(&first).ok());
+    cluster.launch(1);
+    cluster.launch(3);
+    cluster.await_brokers();
+    cluster.await_all_in_sync();
+    check_whole_transactions(&cluster.routes(), &all, &report);
+    cluster.terminate(2);
+    assert_eq!(records(&cluster.routes(), "replicated"), replicated);
+    write(&cluster.routes(), "replicated", 0, 10);
+}
+
 #[test]
 fn a_backup_under_load_has_whole_transactions_with_their_offsets() {
     let scratch = tempfile::tempdir().expect("a directory");
@@ -109,15 +170,7 @@ fn a_backup_under_load_has_whole_transactions_with_their_offsets() {
     let restored = records(&routes(&node), TOPIC);
     assert_ne!(routes(&node).cluster_id(), cluster_id);
     assert!(!before.is_empty() && before.is_subset(&restored) && restored.len() < all.len());
-    let last: BTreeMap<_, _> =
-        restored.iter().map(transaction_of).collect::<BTreeSet<_>>().into_iter().collect();
-    let is_restored = |record: &&Text| transaction_of(record).1 <= last[&transaction_of(record).0];
-    assert_eq!(restored, all.iter().filter(is_restored).cloned().collect());
-    for writer in 0..i64::from(WRITERS) {
-        // A writer commits the number of its transaction as the offset.
-        let offset = committed_offset(&routes(&node), &format!("group-{writer}"), TOPIC);
-        assert_eq!(offset, last[&writer].min(reported_end(&report, TOPIC)));
-    }
+    check_whole_transactions(&routes(&node), &all, &report);
     (0..PARTITIONS).for_each(|partition| write(&routes(&node), TOPIC, partition, 0));
     let afterwards = records(&routes(&node), TOPIC);
     assert_eq!(afterwards.len(), restored.len() + 40, "no open transaction hides new records");
@@ -146,15 +199,27 @@ fn a_cluster_comes_back_as_one_node_that_can_grow() {
     cluster.terminate(3);
     let backup = format!("backup part --bootstrap-server {address}");
     until("node 3 to be fenced", PATIENCE, || {
-        attempt(&here, &format!("{backup} --dry-run")).stderr.contains("with --node 1,2").then_some(())
+        attempt(&here, &format!("{backup} --node 3")).stderr.contains("with --node 1,2").then_some(())
     });
-    assert_eq!(attempt(&here, &format!("{backup} --node 1,2")).contains("would be missing: single-").code, 1);
-    run(&here, &format!("{backup} --node 1,2 --allow-incomplete")).contains("INCOMPLETE");
+    assert_eq!(
+        attempt(&here, &backup).contains("are missing: single-").contains("No backup was made").code,
+        1
+    );
+    run(&here, &format!("{backup} --allow-incomplete")).contains("INCOMPLETE");
     run(&here, "restore part --data-dir data --dry-run").contains("MISSING").contains("1 are missing");
     cluster.kill9(1);
     cluster.kill9(2);
 
     let report = run(&here, "restore all --data-dir data");
+    let voters = "--override=controller.quorum.voters=1@127.0.0.1:1,2@127.0.0.1:2,3@127.0.0.1:3";
+    let listeners = "--override=listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0";
+    let id = report.stdout.split_whitespace().last().expect("a command");
+    let static_start =
+        format!("--data-dir data --override {id} {voters} {listeners} --admin-listen 127.0.0.1:0");
+    assert_eq!(
+        attempt(&here, &static_start).contains("run klamm restore again with this node's --config").code,
+        1
+    );
     report.contains("9 partition(s) are complete, 0 lack their latest records, 0 are missing");
     let node = start_restored(&here.join("data"), &report);
     assert_eq!(topics.map(|(topic, _)| records(&routes(&node), topic)), expected);
@@ -197,7 +262,7 @@ fn an_interrupted_backup_releases_its_checkpoint_and_can_be_run_again() {
         let slow = command(here, &format!("{backup} --throttle 10")).stderr(Stdio::null()).spawn();
         let mut slow = slow.expect("klamm can be started");
         until("a download", PATIENCE, || {
-            (checkpoints() == 1 && here.join("copy/node-1").exists()).then_some(())
+            (checkpoints() == 1 && here.join("copy/backup.unfinished").exists()).then_some(())
         });
         assert!(
             Command::new("kill").args([signal, &slow.id().to_string()]).status().expect("kill").success()

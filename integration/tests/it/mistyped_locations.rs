@@ -40,10 +40,7 @@ fn assert_refused(line: &str, variables: &[(&str, &str)], cause: &str) {
 fn no_command_takes_a_url_for_a_directory() {
     let broker = Klamm::spawn(&[]);
     for (line, name) in [
-        ("backup URL SERVER", "the backup"),
-        ("backup URL --dry-run SERVER", "the backup"),
         ("dump URL SERVER", "the dump"),
-        ("restore URL --data-dir data", "the backup"),
         ("restore monday --data-dir URL", "--data-dir"),
         ("export-metadata --data-dir data --to URL", "--to"),
         ("import kafka --data-dir URL", "--data-dir"),
@@ -54,6 +51,15 @@ fn no_command_takes_a_url_for_a_directory() {
         let line = line.replace("URL", "s3://user:hidden@bucket/monday").replace("BROKER", BROKER);
         let line = line.replace("SERVER", &format!("--bootstrap-server {}", broker.bootstrap()));
         assert_refused(&line, &[], &format!("{name} must be the path of a local directory"));
+    }
+    for line in ["backup URL", "backup URL --dry-run", "backup URL --list", "restore URL --data-dir data"] {
+        for (url, cause) in [
+            ("s3://user:hidden@bucket", "the backup: "),
+            ("s4://bucket", "the backup: "),
+            ("s3://bucket", "AWS_ACCESS_KEY_ID"),
+        ] {
+            assert_refused(&line.replace("URL", url), &[], cause);
+        }
     }
 }
 

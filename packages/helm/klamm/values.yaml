@@ -76,6 +76,32 @@ external:
   # Permits external access without both TLS and authentication.
   allowInsecure: false
 
+# A CronJob that runs `klamm backup`. It has the nodes' extraVolumes, but not their variables.
+backup:
+  # s3://BUCKET/PREFIX, az://…, gs://…, or a directory in extraVolumeMounts. If empty, there is no CronJob.
+  location: ""
+  schedule: "*/15 * * * *"
+  # Number of backups to keep; 0 keeps all.
+  keep: 288
+  # Bytes per second, such as 50M.
+  throttle: ""
+  # Secret with the object store's variables, such as AWS_ACCESS_KEY_ID. A restore gets them too, unless extraEnv has them.
+  secretName: ""
+  # Lets the backup and a restore use the role of the pod or its machine.
+  instanceCredentials: false
+  # Secret with the entry `client.properties`. By default the backup logs in as the nodes do.
+  clientSecretName: ""
+  # Defaults to those of a node.
+  resources: {}
+
+# Installs the cluster from a backup, from tiered storage, or from both: the arguments of `klamm restore`.
+restore:
+  location: ""
+  # Defaults to the newest complete backup.
+  id: ""
+  remote: ""
+  keepTopics: []
+
 # Restricts incoming connections: only the nodes reach the controller port. The lists have the peers of a NetworkPolicy.
 networkPolicy:
   enabled: false

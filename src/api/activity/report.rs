@@ -43,8 +43,9 @@ pub(in crate::api) async fn answer(context: &Context, field: &[u8]) -> Result<By
         (field.len() <= QUERY_BYTES_MAX).then(|| serde_json::from_slice::<Query>(field).ok()).flatten();
     let query = query.filter(|query| query.groups.len() <= QUERY_GROUPS_MAX).ok_or_else(invalid)?;
     let mut report = of_node(context, &query);
-    if query.probe && context.may_silently(Operation::Alter, ResourceType::Cluster, CLUSTER) {
-        report.probe = problems::probe_tiered_storage(&context.broker).await;
+    if query.probe {
+        let is_allowed = context.may_silently(Operation::Alter, ResourceType::Cluster, CLUSTER);
+        report.probe = problems::probe_tiered_storage(&context.broker, is_allowed).await;
     }
     let wanted: BTreeSet<&str> = query.groups.iter().map(String::as_str).collect();
     let visible =
@@ -79,6 +80,7 @@ fn of_node(context: &Context, query: &Query) -> Report {
     };
     if on_cluster(Operation::Describe) {
         report.problems = problems::find(broker);
+        report.backup_ms = broker.metadata.image().last_backup_ms();
         report.uncopied_ms = broker.remote.get().and_then(|remote| remote.uncopied_ms().into_values().max());
         if query.history {
             report.history = activity.history.lock().samples();

@@ -20,7 +20,7 @@ use crate::node::BrokerHandles;
 use crate::node::cluster::forwarding;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::BrokerConfig;
-use klamm_config::dynamic::{self, ConfigOp, GRANTED, is_dynamic_tls, read_ops};
+use klamm_config::dynamic::{self, ConfigOp, is_dynamic_tls, is_state, read_ops};
 use klamm_metadata::command::ConfigChange;
 use klamm_metadata::{ConfigResource, Metadata, ResourceType};
 use klamm_protocol::messages::{Body as _, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
@@ -44,8 +44,8 @@ pub(in crate::api) async fn handle(
         let (kind, name) = (resource.resource_type, &resource.resource_name);
         let allowed = context.check_config(Operation::AlterConfigs, kind, name);
         let checked = allowed.map_err(ApiError::from).and_then(|()| {
-            // These keys lead to the removal of users and ACLs.
-            if resource.configs.iter().any(|config| config.name.starts_with(GRANTED)) {
+            // These keys lead to the removal of users and ACLs, or silence an alert.
+            if resource.configs.iter().any(|config| is_state(&config.name)) {
                 context.check_cluster(Operation::Alter)?;
             }
             cordoned_paths(resource).map_or(Ok(()), |paths| check_cordoned_paths(context, name, paths))?;

@@ -5,6 +5,7 @@
 //! records and markers, which the coordinators replay at their start.
 
 mod positions;
+mod schemas;
 mod transactions;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use uuid::Uuid;
 
 use klamm_base::error::StorageError;
 use klamm_base::types::Offset;
+use klamm_config::TopicConfig;
 use klamm_log::{AppendError, LeaderAssignment, LogManager, Marker, Origin, Partition, ReadUpTo};
 use klamm_metadata::Image;
 use klamm_metadata::recover::Recovery;
@@ -47,6 +49,10 @@ pub struct Repairs {
     records: BTreeMap<PartitionKey, Vec<(Bytes, Option<Bytes>)>>,
     transactional_ids: usize,
     positions: usize,
+    /// Committed offsets after the repairs, by group, topic and partition.
+    pub(crate) committed: BTreeMap<(Arc<str>, Arc<str>, i32), Offset>,
+    /// Highest schema id that is reserved, in the default context.
+    schema_id: Option<i32>,
 }
 
 /// Returns the logs that a store has of the image's partitions.
@@ -106,6 +112,8 @@ pub(crate) fn append<'a>(
     log: &Arc<Partition>,
     records: impl Iterator<Item = (Option<&'a [u8]>, Option<&'a [u8]>)>,
 ) -> Result<(), StorageError> {
+    // The original cluster has accepted these records.
+    log.set_config(&Arc::new(TopicConfig { max_message_bytes: i32::MAX, ..TopicConfig::default() }));
     let (mut records, mut batch, now_ms) = (records.peekable(), BatchBuilder::new(), log.clock().now_ms());
     while let Some((key, value)) = records.next() {
         batch = batch.record(now_ms, key, value);
@@ -161,7 +169,9 @@ impl fmt::Display for Repairs {
         counts
             .iter()
             .filter(|(count, _)| *count > 0)
-            .try_for_each(|(count, what)| writeln!(f, "{count} {what}."))
+            .try_for_each(|(count, what)| writeln!(f, "{count} {what}."))?;
+        self.schema_id
+            .map_or(Ok(()), |id| writeln!(f, "New schemas get ids above {id}, so that none is reused."))
     }
 }
 

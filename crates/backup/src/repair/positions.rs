@@ -68,9 +68,13 @@ pub(super) fn plan_committed_offsets(
         repairs.markers.get(&key).into_iter().flatten().for_each(|marker| offsets.end(marker));
         for ((group_id, topic, partition), (_, value)) in offsets.committed {
             let end = image.topics.get(&topic).and_then(|topic| end_of(image, logs, (topic.id, partition)));
-            let Some((value, end)) = value.zip(end).filter(|(value, end)| value.offset > *end) else {
+            let Some((value, end)) = value.zip(end) else { continue };
+            repairs
+                .committed
+                .insert((Arc::clone(&group_id), Arc::clone(&topic), partition), value.offset.min(end));
+            if value.offset <= end {
                 continue;
-            };
+            }
             let value = Some(CommittedOffset { offset: end, leader_epoch: -1, ..value });
             let record = Record::Offset { group_id, topic, partition, value }.encode();
             repairs.records.entry(key).or_default().push(record.map_err(|error| damaged(log, &error))?);

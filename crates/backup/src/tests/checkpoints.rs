@@ -1,16 +1,39 @@
 //! The node's side.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::{FREELY, Running, assert_fails, contents};
+use crate::Checkpoints;
 use crate::checkpoints::{CHECKPOINTS_MAX, IDLE_MS, PINNED_BYTES_MAX};
+use crate::error::{Result, failed};
 use crate::wire::{CHUNK_BYTES, Listing, Request};
-use crate::{Checkpoints, backup};
 use klamm_base::clock::Clock;
 
 fn begin(running: &Running) -> Listing {
     serde_json::from_slice(&running.ask(Request::Begin).unwrap()).unwrap()
+}
+
+/// Answers like f31961a7.
+fn as_released(running: &Running, request: Request) -> Result<Bytes> {
+    if request == Request::Begin {
+        let listing = Listing { origins: BTreeMap::new(), census: None, ..begin(running) };
+        return Ok(serde_json::to_vec(&listing).unwrap().into());
+    }
+    let is_known = matches!(request, Request::Read { .. } | Request::End { .. });
+    if is_known { running.ask(request) } else { failed("invalid backup request".to_owned()) }
+}
+
+#[test]
+fn a_node_of_an_earlier_release_is_copied_and_verified() {
+    let running = Running::new();
+    let text = running.backup_through(&|_, request| as_released(&running, request)).unwrap();
+    assert!(text.contains("do not show this backup") && text.ends_with("complete and verified."), "{text}");
+    running.restore(FREELY).unwrap();
+    assert_eq!(running.restored_values().len(), 2);
 }
 
 #[test]
@@ -31,7 +54,7 @@ fn requests_reach_only_the_listed_files() {
     for field in ["", "{}", &by_path, &format!("\"begin\"{}", " ".repeat(2_000))] {
         let refused = running
             .runtime
-            .block_on(running.checkpoints.answer(field.as_bytes(), 0, Arc::default()))
+            .block_on(running.checkpoints.answer(field.as_bytes(), Arc::default, Arc::default()))
             .unwrap_err();
         assert!(refused.to_string().contains("invalid backup request"), "{field}");
     }
@@ -50,7 +73,7 @@ fn checkpoints_are_limited_and_do_not_stay() {
     assert!(!running.checkpoints.review(ids[2], 0), "producers come first");
     assert_eq!(running.checkpoint_count(), 1);
     assert!(running.checkpoints.review(begin(&running).checkpoint, 0), "a full node can be backed up");
-    Checkpoints::new(running.store().clone(), Clock::virtual_at(0));
+    Checkpoints::new(Arc::clone(&running.node.logs), Clock::virtual_at(0));
     assert_eq!(running.checkpoint_count(), 0, "after a restart");
 }
 
@@ -82,7 +105,7 @@ fn a_checkpoint_outlasts_the_deletion_of_its_records() {
         }
         answer
     };
-    backup::run(&running.path("backup"), &[1], backup::Terms::Complete, &ask, FREELY).unwrap();
+    running.backup_through(&ask).unwrap();
     running.restore(FREELY).unwrap();
     assert_eq!(running.restored_values(), [&[1; 10_000][..], b"small"]);
 }
@@ -96,7 +119,9 @@ fn corruption_on_the_node_fails_the_backup() {
     let at = bytes.windows(100).position(|window| window == [1; 100]).unwrap();
     bytes[at + 5_000] = 0;
     fs::write(blob, bytes).unwrap();
-    assert_fails(running.backup(FREELY), "the copy of node 1 fails verification");
+    // The second run resumes, and must not trust what the first has copied.
+    (0..2).for_each(|_| assert_fails(running.backup(FREELY), "the copy of node 1 fails verification"));
+    assert_fails(running.backup_through(&|_, request| as_released(&running, request)), "fails verification");
     assert_fails(running.restore(FREELY), "is unfinished");
 }
 
@@ -119,10 +144,7 @@ fn a_node_cannot_write_outside_the_backup() {
             let listing = Listing { files: vec![(path.to_owned(), 1)], ..begin(&running) };
             Ok(serde_json::to_vec(&listing).unwrap().into())
         };
-        assert_fails(
-            backup::run(&running.path("backup"), &[1], backup::Terms::Complete, &ask, FREELY),
-            "unknown file",
-        );
+        assert_fails(running.backup_through(&ask), "unknown file");
     }
     assert!(!running.path("backup").exists() && running.checkpoint_count() == 0);
 }

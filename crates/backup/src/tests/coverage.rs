@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use super::{FREELY, Running, TOPIC, assert_fails};
-use crate::coverage::{self, View};
-use crate::manifest::{Manifest, Node};
-use crate::{backup, merge};
+use super::{FREELY, Running, TOPIC, alone, assert_fails, partitions};
+use crate::backup::{self, Terms};
+use crate::capture::Scope;
+use crate::coverage::Census;
 use klamm_base::clock::Clock;
 use klamm_base::types::NodeId;
 use klamm_config::meta_properties::StoreOptions;
@@ -17,10 +17,10 @@ use klamm_metadata::Image;
 use klamm_records::metadata_record::{PartitionRecord, TopicRecord};
 use klamm_storage::Store;
 
-const ID: Uuid = Uuid::from_u128(10);
+pub(super) const ID: Uuid = Uuid::from_u128(10);
 
 /// Metadata with one partition, which the first of its ISR leads.
-fn image(isr: &[NodeId], partition_epoch: i32) -> Image {
+pub(super) fn image(isr: &[NodeId], partition_epoch: i32) -> Image {
     let mut image = Image::empty();
     image.apply(&TopicRecord { name: TOPIC.to_owned(), topic_id: ID, ..Default::default() }.into()).unwrap();
     let partition = PartitionRecord {
@@ -45,14 +45,9 @@ fn a_copy_is_in_sync_if_its_own_and_the_newest_metadata_say_so() {
         LogManager::open(store.unwrap(), Clock::virtual_at(1_000), LogSettings::default()).unwrap()
     });
     let gaps = |newest: &Image, of_second: &Image| {
-        let views = [(newest, &*first), (of_second, &*second)].map(|(image, logs)| View {
-            image,
-            logs,
-            unapplied: BTreeSet::new(),
-            is_outdated: false,
-        });
-        let chosen = merge::choose(newest, views.iter().map(|view| view.logs));
-        coverage::gaps(&coverage::describe(newest, &chosen, &views))
+        let [newest, other] = [(newest, &first), (of_second, &second)]
+            .map(|(image, logs)| Census::of(image, logs, &BTreeSet::new()));
+        newest.gaps(&[&newest, &other])
     };
     let (moving, moved) = (image(&[1], 1), image(&[2], 2));
     assert_eq!(gaps(&moved, &Image::empty()), "1 partition(s) are missing: orders-0.\n");
@@ -61,6 +56,9 @@ fn a_copy_is_in_sync_if_its_own_and_the_newest_metadata_say_so() {
     assert!(gaps(&moved, &moving).contains("lack records: orders-0."), "it was catching up");
     assert!(gaps(&moving, &image(&[1, 2], 0)).contains("lack records"), "it has left the ISR");
     assert_eq!(gaps(&moved, &moved), "");
+    let [before, after] = [&moving, &moved].map(|image| Census::of(image, &second, &BTreeSet::new()));
+    let during = after.since(&before);
+    assert!(during.gaps(&[&during]).contains("lack records"), "it caught up during its checkpoint");
 }
 
 #[test]
@@ -68,47 +66,33 @@ fn an_incomplete_backup_is_kept_only_on_request() {
     let running = Running::new();
     running.node.logs.delete_topic(running.log.topic_id()).unwrap();
     assert_fails(running.backup(FREELY), "are missing: orders-0.");
-    assert_fails(running.restore(FREELY), "is unfinished");
-    let kept = backup::run(
-        &running.path("backup"),
-        &[1],
-        backup::Terms::Incomplete,
-        &|_, request| running.ask(request),
-        FREELY,
-    )
-    .unwrap();
+    assert!(!running.path("backup").exists());
+    let kept = running.backup_on(Terms { allows_incomplete: true, ..Terms::default() }).unwrap();
     assert!(kept.contains("are missing: orders-0.") && kept.ends_with("INCOMPLETE."), "{kept}");
-    assert_eq!(running.restore(FREELY).unwrap().partitions[0].offsets, None);
+    assert_eq!(partitions(running.restore(FREELY).unwrap())[0].offsets, None);
 }
 
 #[test]
 fn no_partition_of_a_node_that_may_be_cut_off_is_complete() {
     let running = Running::new();
-    let ask = |_, request| running.ask(request);
-    let kept = backup::run(&running.path("backup"), &[1], backup::Terms::Outdated, &ask, FREELY).unwrap();
+    let (scope, terms) =
+        (Scope { committed: None, ..alone() }, Terms { allows_incomplete: true, ..Terms::default() });
+    let kept = backup::run(&running.repository(), &scope, terms, &|_, request| running.ask(request), FREELY)
+        .unwrap();
     assert!(kept.ends_with("INCOMPLETE."), "{kept}");
-    assert!(running.restore(FREELY).unwrap().partitions[0].is_behind);
+    assert!(partitions(running.restore(FREELY).unwrap())[0].is_behind);
 }
 
 #[test]
 fn a_partition_is_empty_and_not_missing_until_its_node_applies_its_creation() {
     let running = Running::new();
-    let before = running.node.metadata.image().offset;
+    let before = running.node.metadata.image();
     let late = running.runtime.block_on(running.node.create("late", 2));
-    let after = running.node.metadata.image().offset;
     running.node.logs.delete_topic(late).unwrap();
-    let backup = |name, applied| {
-        backup::run(
-            &running.path(name),
-            &[1],
-            backup::Terms::Complete,
-            &|_, request| running.ask_at(applied, request),
-            FREELY,
-        )
-    };
-    assert_fails(backup("applied", after), "are missing: late-0, late-1.");
-    assert!(backup("backup", before).unwrap().ends_with("complete and verified."));
-    let restored = running.restore(FREELY).unwrap().partitions;
+    let early = || running.backup_through(&|_, request| running.ask_with(Arc::clone(&before), request));
+    assert_fails(running.backup(FREELY), "are missing: late-0, late-1.");
+    assert!(early().unwrap().ends_with("complete and verified."));
+    let restored = partitions(running.restore(FREELY).unwrap());
     let found = restored.iter().map(|one| (one.partition.to_string(), one.offsets.clone(), one.is_behind));
     let expected = [("late-0", 0..0), ("late-1", 0..0), ("orders-0", 0..2)];
     assert_eq!(
@@ -117,21 +101,5 @@ fn a_partition_is_empty_and_not_missing_until_its_node_applies_its_creation() {
     );
 
     running.node.logs.delete_topic(running.log.topic_id()).unwrap();
-    assert_fails(backup("lost", before), "1 partition(s) are missing: orders-0.");
-}
-
-/// Otherwise a topic that is deleted during a slow checkpoint would be restored without its records.
-#[test]
-fn the_newest_node_is_the_one_whose_checkpoint_has_the_latest_metadata() {
-    let running = Running::new();
-    let image = running.node.metadata.image();
-    let ask = |_, request| running.ask_at(0, request);
-    backup::run(&running.path("backup"), &[1], backup::Terms::Complete, &ask, FREELY).unwrap();
-    let mut manifest = Manifest::read(&running.path("backup")).unwrap();
-    let slow = manifest.nodes[0].clone();
-    assert_eq!(slow.metadata_end, (image.epoch, image.offset));
-    let earlier = image.offset - 1;
-    let quick = Node { id: 2, metadata_offset: earlier, metadata_end: (image.epoch, earlier), ..slow };
-    manifest.nodes.insert(0, quick);
-    assert_eq!(manifest.newest_first()[0].id, 1);
+    assert_fails(early(), "1 partition(s) are missing: orders-0.");
 }

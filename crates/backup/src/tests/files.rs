@@ -4,14 +4,18 @@ use std::fs;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use super::{FREELY, Running, TOPIC, assert_fails, contents, values};
+use super::{FREELY, Running, TOPIC, assert_fails, contents, partitions, values};
+use crate::backup::Terms;
 use crate::error::{BackupError, Result};
-use crate::manifest::{self, Checksum, Manifest};
+use crate::manifest::{Checksum, Manifest};
+use crate::outcome::Start;
 use crate::pace::Pace;
-use crate::target::{NewBackup, NewDataDirectory};
+use crate::repository::manifest_name;
+use crate::target::NewDataDirectory;
 use crate::wire::{Listing, Request};
-use crate::{backup, restore, room};
+use crate::{check_first_start, room};
 use klamm_base::platform;
+use klamm_config::cluster::{Controllers, VoterAddress};
 use klamm_config::meta_properties::StoreOptions;
 use klamm_metadata::testing::Node;
 use klamm_storage::Store;
@@ -24,16 +28,16 @@ fn a_restored_node_is_a_new_cluster_with_the_same_data() {
     let (expected, backup) = (values(&running.log), contents(&running.path("backup")));
     running.append(b"later");
     let outcome = running.restore(FREELY).unwrap();
-    assert_eq!(outcome.partitions.iter().map(|one| one.offsets.clone()).collect::<Vec<_>>(), [Some(0..2)]);
+    let new_id = outcome.identity.cluster_id.clone();
+    assert_eq!(partitions(outcome).iter().map(|one| one.offsets.clone()).collect::<Vec<_>>(), [Some(0..2)]);
     assert!(contents(&running.path("backup")) == backup, "a backup is only read");
     assert_eq!(fs::read(running.path("restored/dynamic-tls.json")).unwrap(), b"keys");
     let mode = |path| platform::mode(&fs::metadata(path).unwrap()) & 0o777;
-    assert!(backup.keys().all(|path| mode(path.clone()) == 0o600));
-    assert_eq!([mode(running.path("backup")), mode(running.path("restored"))], [0o700; 2]);
+    assert_eq!(["backup", "backup/files", "restored"].map(|name| mode(running.path(name))), [0o700; 3]);
 
     let restored = running.runtime.block_on(Node::start(&running.path("restored")));
     let cluster_id = &restored.logs.store().properties().cluster_id;
-    assert_eq!(Some(cluster_id), outcome.cluster_id.as_ref());
+    assert_eq!(*cluster_id, new_id);
     assert_ne!(*cluster_id, running.store().properties().cluster_id);
     let log = restored.logs.get(restored.metadata.image().topics.get(TOPIC).unwrap().id, 0).unwrap();
     assert_eq!(values(&log), expected);
@@ -45,7 +49,14 @@ fn a_restored_node_is_a_new_cluster_with_the_same_data() {
 fn report_of(running: &Running) -> String {
     running.backup(FREELY).unwrap();
     let mut output = Vec::new();
-    running.restore(FREELY).unwrap().print(&mut output, &running.path("restored")).unwrap();
+    running
+        .restore(FREELY)
+        .unwrap()
+        .print(
+            &mut output,
+            Start { data: &running.path("restored"), remote: None, instance_credentials: false },
+        )
+        .unwrap();
     String::from_utf8(output).unwrap()
 }
 
@@ -77,46 +88,39 @@ fn a_lack_of_space_is_found_before_the_download() {
         let files = vec![("store/1.blob".to_owned(), u64::MAX)];
         Ok(serde_json::to_vec(&Listing { files, ..serde_json::from_slice(&answer).unwrap() }).unwrap().into())
     };
-    assert_fails(backup::dry_run(&running.path("backup"), &[1], &ask), "free some space");
-    assert_fails(
-        backup::run(&running.path("backup"), &[1], backup::Terms::Complete, &ask, FREELY),
-        "free some space",
-    );
+    assert_fails(running.backup_through(&ask), "free some space");
     assert!(!running.path("backup").exists());
-    let scratch = |name, file| room::scratch(&running.path(name), [(file, u64::MAX)].into_iter());
-    scratch("", "store/1.blob").unwrap();
-    assert_fails(scratch("", "store/1.log"), "free some space, or set TMPDIR");
-    assert_fails(scratch("missing", "store/1.blob"), "set TMPDIR");
+    assert_fails(room::scratch(&running.path(""), u64::MAX), "free some space, or set TMPDIR");
+    assert_fails(room::scratch(&running.path("missing"), 0), "set TMPDIR");
 }
 
 #[test]
 fn dry_runs_write_nothing() {
     let running = Running::new();
-    let described =
-        backup::dry_run(&running.path("backup"), &[1], &|_, request| running.ask(request)).unwrap();
+    let described = running.backup_on(Terms { is_dry_run: true, ..Terms::default() }).unwrap();
     assert!(described.starts_with("Node 1 of cluster"), "{described}");
     assert!(!running.path("backup").exists() && running.checkpoint_count() == 0);
     running.backup(FREELY).unwrap();
-    let planned = restore::run(&running.path("backup"), &running.path("restored"), true, FREELY).unwrap();
-    assert!(!running.path("restored").exists() && planned.cluster_id.is_none());
-    assert_eq!(planned.partitions, running.restore(FREELY).unwrap().partitions);
+    let planned = running.restore_to("restored", None, true, FREELY).unwrap();
+    assert!(!running.path("restored").exists());
+    assert_eq!(partitions(planned), partitions(running.restore(FREELY).unwrap()));
 }
 
 #[test]
 fn nothing_is_overwritten() {
     let running = Running::new();
+    // Without the marker, this is not a leftover.
+    fs::create_dir_all(running.path("backup/node-1")).unwrap();
+    assert_fails(running.backup(FREELY), "\"node-1\"");
+    fs::write(running.path("backup/backup.unfinished"), "").unwrap();
     running.backup(FREELY).unwrap();
-    assert_fails(running.backup(FREELY), "holds a complete backup");
     for is_dry_run in [false, true] {
-        let restore = |name| restore::run(&running.path("backup"), &running.path(name), is_dry_run, FREELY);
+        let restore = |name| running.restore_to(name, None, is_dry_run, FREELY);
         assert_fails(restore("data"), "holds the data of a node");
         assert_fails(restore(""), "nothing is overwritten");
     }
-    // Without the marker, these are not leftovers.
     fs::create_dir_all(running.path("a/store")).unwrap();
     assert_fails(NewDataDirectory::check(&running.path("a")), "\"store\"");
-    fs::create_dir_all(running.path("b/node-1")).unwrap();
-    assert_fails(NewBackup::check(&running.path("b")), "\"node-1\"");
     let _other = NewDataDirectory::begin(&running.path("restored")).unwrap();
     assert_fails(running.restore(FREELY), "another klamm writes to");
 }
@@ -139,7 +143,7 @@ fn an_interruption_at_any_step_leaves_nothing_that_looks_complete() {
         assert_fails(running.restore(FREELY), "is unfinished");
         assert_eq!(running.checkpoint_count(), 0);
     };
-    assert!(interrupt_each_step(|pace| running.backup(pace), is_no_backup) > 10);
+    assert!(interrupt_each_step(|pace| running.backup(pace), is_no_backup) > 5);
     let options = StoreOptions { node_id: 1, cluster_id: None };
     let does_not_start = || assert!(Store::open(&running.path("restored"), &options).is_err());
     assert!(interrupt_each_step(|pace| running.restore(pace), does_not_start) > 10);
@@ -154,7 +158,7 @@ fn any_change_of_a_file_is_found() {
         assert_fails(running.restore(FREELY), text);
         assert!(!running.path("restored/meta.properties").exists());
     };
-    for (path, bytes) in contents(&running.path("backup/node-1")) {
+    for (path, bytes) in contents(&running.path("backup/files")) {
         fs::remove_file(&path).unwrap();
         refused("is missing");
         fs::write(&path, [&bytes[..], b"x"].concat()).unwrap();
@@ -167,12 +171,7 @@ fn any_change_of_a_file_is_found() {
         }
         fs::write(&path, bytes).unwrap();
     }
-    for extra in ["node-1/store/999999.log", "node-1/notes", "node-2"] {
-        fs::write(running.path("backup").join(extra), "").unwrap();
-        refused("is not in the manifest");
-        fs::remove_file(running.path("backup").join(extra)).unwrap();
-    }
-    for harmless in ["node-1/store/.DS_Store", "notes.txt"] {
+    for harmless in ["files/.DS_Store", "manifests/notes.txt", "notes.txt"] {
         fs::write(running.path("backup").join(harmless), "").unwrap();
     }
     running.restore(FREELY).unwrap();
@@ -182,8 +181,9 @@ fn any_change_of_a_file_is_found() {
 fn a_wrong_manifest_is_refused() {
     let running = Running::new();
     running.backup(FREELY).unwrap();
+    let id = running.repository().ids().unwrap().remove(0);
     let (file, good) =
-        (running.path("backup").join(manifest::FILE), Manifest::read(&running.path("backup")).unwrap());
+        (running.path("backup").join(manifest_name(&id)), running.repository().manifest(&id).unwrap());
     let refused = |text: &str, change: &dyn Fn(&mut Manifest)| {
         let mut manifest = good.clone();
         change(&mut manifest);
@@ -192,24 +192,40 @@ fn a_wrong_manifest_is_refused() {
     };
     for path in ["../../data/last-commit", "/etc/passwd", "store/../last-commit", ""] {
         refused("invalid path", &|manifest| path.clone_into(&mut manifest.nodes[0].files[0].path));
+        refused("invalid path", &|manifest| path.clone_into(&mut manifest.nodes[0].files[0].object));
     }
     refused("upgrade klamm", &|manifest| manifest.format += 1);
     refused("belongs to node 1 of cluster", &|manifest| manifest.cluster_id.clear());
-    refused("is not in the manifest", &|manifest| manifest.nodes.clear());
-    refused("is missing", &|manifest| manifest.nodes.push(manifest.nodes[0].clone()));
+    refused("lists no node", &|manifest| manifest.nodes.clear());
+    refused("or one twice", &|manifest| manifest.nodes.push(manifest.nodes[0].clone()));
     let text = serde_json::to_string_pretty(&good).unwrap();
     fs::write(&file, &text[..text.len() / 2]).unwrap();
     assert_fails(running.restore(FREELY), "is invalid");
     fs::write(&file, format!("\u{feff}{}", text.replace('\n', "\r\n"))).unwrap();
-    assert_eq!(Manifest::read(&running.path("backup")).unwrap(), good);
+    assert_eq!(running.repository().choose(None).unwrap(), good);
 
     // The commit counter finds a loss that the manifest agrees with.
     let wal = good.nodes[0].files.iter().rposition(|file| file.path.ends_with(".log")).unwrap();
-    fs::write(running.path("backup/node-1").join(&good.nodes[0].files[wal].path), "").unwrap();
+    fs::write(running.path("backup").join(&good.nodes[0].files[wal].object), "").unwrap();
     refused("lacks acknowledged writes", &|manifest| {
         let entry = &mut manifest.nodes[0].files[wal];
         (entry.bytes, entry.sha256) = (0, Checksum::new().text());
     });
+}
+
+#[test]
+fn a_single_voter_refuses_its_first_start_as_one_of_several() {
+    let running = Running::new();
+    running.backup(FREELY).unwrap();
+    running.restore(FREELY).unwrap();
+    let three = Controllers::Fixed(
+        (1..=3).map(|id| VoterAddress { id, host: "kafka".to_owned(), port: 9093 }).collect(),
+    );
+    let start =
+        |controllers| check_first_start(&running.path("restored"), controllers).map_err(BackupError::from);
+    assert_fails(start(&three), "with this node's --config");
+    start(&Controllers::ThisNode).unwrap();
+    start(&three).unwrap();
 }
 
 #[test]

@@ -1,9 +1,11 @@
 //! Backup and restore of a node in this process.
 
+mod capture;
 mod checkpoints;
 mod coverage;
 mod files;
 mod repair;
+mod series;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,15 +16,20 @@ use bytes::Bytes;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
+use crate::backup::Terms;
+use crate::capture::Scope;
 use crate::error::{BackupError, Result};
+use crate::outcome::Outcome;
 use crate::pace::Pace;
-use crate::restore::Outcome;
-use crate::wire::Request;
+use crate::report::Restored;
+use crate::repository::Repository;
+use crate::restore::Order;
+use crate::wire::{Ask, Request};
 use crate::{Checkpoints, backup, restore};
 use klamm_base::clock::Clock;
-use klamm_base::types::Offset;
 use klamm_config::cluster::Controllers;
 use klamm_log::{Origin, Partition, ReadUpTo};
+use klamm_metadata::Image;
 use klamm_metadata::recover::Recovery;
 use klamm_metadata::testing::Node;
 use klamm_protocol::batch::{BatchBuilder, BatchView};
@@ -49,7 +56,7 @@ impl Running {
         let (scratch, runtime) = (tempfile::tempdir().unwrap(), Runtime::new().unwrap());
         let node = runtime.block_on(Node::start_with(&scratch.path().join("data"), config));
         let log = node.logs.get(runtime.block_on(node.create(TOPIC, 1)), 0).unwrap();
-        let checkpoints = Checkpoints::new(node.logs.store().clone(), Clock::virtual_at(0));
+        let checkpoints = Checkpoints::new(Arc::clone(&node.logs), Clock::virtual_at(0));
         let running = Self { node, log, checkpoints, runtime, scratch };
         running.append(&[1; 10_000]);
         running.store().flush_and_index();
@@ -70,28 +77,48 @@ impl Running {
     }
 
     fn ask(&self, request: Request) -> Result<Bytes> {
-        self.ask_at(self.node.metadata.image().offset, request)
+        self.ask_with(self.node.metadata.image(), request)
     }
 
-    /// Asks as if the node had applied its metadata log only up to this offset.
-    fn ask_at(&self, applied: Offset, request: Request) -> Result<Bytes> {
+    /// Asks as if the node had applied its metadata log only up to this image.
+    fn ask_with(&self, image: Arc<Image>, request: Request) -> Result<Bytes> {
         let (field, config) = (serde_json::to_vec(&request).unwrap(), self.node.metadata.broker_config());
-        let answer = self.runtime.block_on(self.checkpoints.answer(&field, applied, config));
+        let answer =
+            self.runtime.block_on(self.checkpoints.answer(&field, move || Arc::clone(&image), config));
         answer.map_err(|error| BackupError::Failed(error.to_string()))
     }
 
+    fn repository(&self) -> Repository {
+        Repository::in_directory(&self.path("backup"), self.runtime.handle().clone())
+    }
+
     fn backup(&self, pace: Pace<'_>) -> Result<String> {
-        backup::run(
-            &self.path("backup"),
-            &[1],
-            backup::Terms::Complete,
-            &|_, request| self.ask(request),
-            pace,
-        )
+        backup::run(&self.repository(), &alone(), Terms::default(), &|_, request| self.ask(request), pace)
+    }
+
+    fn backup_on(&self, terms: Terms) -> Result<String> {
+        backup::run(&self.repository(), &alone(), terms, &|_, request| self.ask(request), FREELY)
+    }
+
+    fn backup_through(&self, ask: Ask<'_>) -> Result<String> {
+        backup::run(&self.repository(), &alone(), Terms::default(), ask, FREELY)
     }
 
     fn restore(&self, pace: Pace<'_>) -> Result<Outcome> {
-        restore::run(&self.path("backup"), &self.path("restored"), false, pace)
+        self.restore_to("restored", None, false, pace)
+    }
+
+    fn restore_to(&self, name: &str, id: Option<&str>, is_dry_run: bool, pace: Pace<'_>) -> Result<Outcome> {
+        let (repository, data) = (self.repository(), &self.path(name));
+        let order = Order {
+            backup: Some((&repository, id)),
+            bucket: None,
+            kept_topics: &[],
+            data,
+            member: None,
+            is_dry_run,
+        };
+        restore::run(&order, self.runtime.handle(), pace)
     }
 
     fn checkpoint_count(&self) -> usize {
@@ -99,9 +126,21 @@ impl Running {
     }
 
     fn restored_values(&self) -> Vec<Bytes> {
-        let restored = Recovery::examine(&self.path("restored"), &Controllers::ThisNode).unwrap();
+        self.values_in("restored")
+    }
+
+    fn values_in(&self, name: &str) -> Vec<Bytes> {
+        let restored = Recovery::examine(&self.path(name), &Controllers::ThisNode).unwrap();
         values(&restored.logs().get(self.log.topic_id(), 0).unwrap())
     }
+}
+
+fn alone() -> Scope {
+    Scope { live: vec![1], named: Vec::new(), committed: Some(0) }
+}
+
+fn partitions(outcome: Outcome) -> Vec<Restored> {
+    outcome.backed.unwrap().partitions
 }
 
 fn append(log: &Arc<Partition>, batch: BatchBuilder) {

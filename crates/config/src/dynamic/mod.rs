@@ -23,6 +23,14 @@ pub const MIN_ISR_OF_FILES: &str = "klamm.min.insync.replicas.of.files";
 /// to clients.
 pub const GRANTED: &str = "klamm.granted.";
 
+/// Internal cluster-wide key with the time of the newest complete backup, in milliseconds.
+pub const LAST_BACKUP: &str = "klamm.backup.timestamp.ms";
+
+/// True for the cluster-wide keys that are state and not configuration. They are not shown to clients.
+pub fn is_state(name: &str) -> bool {
+    name.starts_with(GRANTED) || name == LAST_BACKUP
+}
+
 /// Keys of keystores and truststores, which change only for one listener (`SslConfigs.RECONFIGURABLE_CONFIGS`).
 const STORE_KEYS: [&str; 10] = [
     "ssl.key.password",

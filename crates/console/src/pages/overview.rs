@@ -13,7 +13,7 @@ use crate::query::groups;
 use crate::query::nodes::{self, Broker, Refused};
 use crate::query::topics::Summary;
 use crate::ui::chart::chart;
-use crate::ui::format::{byte_rate, clipped, compact, count, duration, number, some};
+use crate::ui::format::{ago, byte_rate, clipped, compact, count, duration, number, some};
 use crate::ui::layout::Section;
 use crate::ui::{self, Tone};
 use crate::visit::Visit;
@@ -48,6 +48,11 @@ struct Overview {
     clients: usize,
     /// Age of the oldest record of a tiered topic that is not in the bucket, or 0; `None` without such topics.
     uncopied_ms: Option<i64>,
+    /// True if that age leaves out partitions, whose leaders are offline or gave no report.
+    #[serde(skip)]
+    lacks_leaders: bool,
+    /// Time of the newest complete backup.
+    backup_ms: Option<TimestampMs>,
     /// Sums over the nodes; `None` without the permission.
     history: Option<Vec<Sample>>,
     endpoints: Vec<Endpoint>,
@@ -183,6 +188,8 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
     problems.sort_by_key(|problem| problem.severity);
     let own = || topics.iter().filter(|topic| !topic.is_internal);
     let clients = reports.iter().flat_map(|report| &report.clients);
+    let lacks_leaders = topics.iter().any(|topic| topic.offline_partitions > 0)
+        || brokers.iter().filter(|broker| !broker.is_fenced).count() > reports.len();
     let overview = Overview {
         cluster_id,
         health: problems
@@ -200,6 +207,8 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
             .collect::<BTreeSet<_>>()
             .len(),
         uncopied_ms: reports.iter().filter_map(|report| report.uncopied_ms).max(),
+        lacks_leaders,
+        backup_ms: reports.iter().filter_map(|report| report.backup_ms).max(),
         history: visit.may_on_cluster(Operation::Describe).then(|| history(&reports)),
         endpoints: connect::endpoints(visit),
     };
@@ -267,10 +276,16 @@ fn render(visit: &Visit, overview: &Overview) -> Markup {
                     }
                 }))
             }
+            @if let Some(at_ms) = overview.backup_ms {
+                (ui::card("Last backup", &html! {
+                    p.body { "The newest complete backup is from " b { (ago(at_ms, visit.now_ms())) } "." }
+                }))
+            }
             @if let Some(age_ms) = overview.uncopied_ms {
                 (ui::card("Tiered storage", &html! {
                     p.body {
-                        @if age_ms == 0 { "The bucket has all records of the tiered topics." }
+                        @if overview.lacks_leaders { "Which records the bucket lacks is unknown while a leader is offline or sends no report." }
+                        @else if age_ms == 0 { "The bucket has all records of the tiered topics." }
                         @else {
                             "The oldest record that is not in the bucket is " b { (duration(age_ms)) } " old. "
                             span.muted { "A topic's " code { "segment.ms" } " limits that age." }

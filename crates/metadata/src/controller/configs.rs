@@ -11,7 +11,7 @@ use crate::image::{enables_tiering, may_be_tiered};
 use crate::publisher::broker_config;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::BrokerConfig;
-use klamm_config::dynamic::{self, GRANTED, MIN_ISR_OF_FILES};
+use klamm_config::dynamic::{self, MIN_ISR_OF_FILES, is_state};
 use klamm_config::remote;
 use klamm_records::features::ELR_VERSION;
 use klamm_records::metadata_record::{ClearElrRecord, ConfigRecord, PartitionChangeRecord, Record};
@@ -51,10 +51,10 @@ pub fn replace(
         let before = values_of(context, resource);
         check(context, resource, values)?;
         check_exists(context, resource)?;
-        if let Some(name) = values.keys().find(|name| name.starts_with(GRANTED)) {
+        if let Some(name) = values.keys().find(|name| is_state(name)) {
             return Err(ApiError::with(ErrorCode::InvalidRequest, format!("{name} is an internal key.")));
         }
-        let is_internal = |name: &str| name == MIN_ISR_OF_FILES || name.starts_with(GRANTED);
+        let is_internal = |name: &str| name == MIN_ISR_OF_FILES || is_state(name);
         let gone = before.keys().filter(|name| !values.contains_key(*name) && !is_internal(name));
         let records = records(resource, &before, values, values.keys().chain(gone));
         check_min_isr(context, resource, &records)?;

@@ -202,6 +202,11 @@ impl Image {
         may_be_tiered(topic) && values.is_some_and(|values| enables_tiering(values))
     }
 
+    /// Time of the newest complete backup, if there is one.
+    pub fn last_backup_ms(&self) -> Option<i64> {
+        self.config(&ConfigResource::cluster())?.get(klamm_config::dynamic::LAST_BACKUP)?.parse().ok()
+    }
+
     /// Resources with values.
     pub fn configs(&self) -> impl Iterator<Item = (&ConfigResource, &Arc<ConfigValues>)> {
         self.configs.iter()

@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 use super::super::election::ReplicaKey;
+use super::super::lineage::RECOVERY_EPOCHS;
 use super::QuorumCore;
 use super::message::{FetchRequest, Header, Request, VoteRequest};
 use super::role::{Role, Unattached};
@@ -56,10 +57,11 @@ impl QuorumCore {
     }
 
     /// A fixed voter has no directory id, so only a candidate's log can tell it that its empty disk may be a replacement. A log
-    /// with more than one record per epoch has had a commit, so a majority of the voters can do without this one.
+    /// with more than one record per epoch has had a commit, so a majority of the voters can do without this one. The epochs of a
+    /// restored cluster count from its first.
     pub(super) fn notice_new_disk(&mut self, request: &VoteRequest) {
         if self.is_empty_fixed_voter()
-            && request.end_offset > request.last_epoch.into()
+            && request.end_offset > (request.last_epoch % RECOVERY_EPOCHS).into()
             && !self.is_catching_up()
         {
             self.catch_up = Some(CatchUp::default());

@@ -147,7 +147,9 @@ impl<'a> Decider<'a> {
                 )));
             }
         }
-        let id = known_id.or_else(|| registry.highest_id(context).checked_add(1)).ok_or_else(|| {
+        // A restore reserves ids in all contexts, also in those that it has lost.
+        let highest = registry.highest_id(context).max(registry.highest_id(subject::ANY_CONTEXT));
+        let id = known_id.or_else(|| highest.checked_add(1)).ok_or_else(|| {
             Code::NotPermitted
                 .because(format!("Context {context:?} has given the highest id. Use another context."))
         })?;

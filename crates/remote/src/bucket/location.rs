@@ -127,6 +127,11 @@ impl Location {
         Self::at(Place::Bucket(cloud, bucket.to_owned()), &prefix)
     }
 
+    /// Takes any path.
+    pub fn of_directory(path: &std::path::Path) -> Self {
+        Self::without_prefix(Place::Directory(path.to_owned()))
+    }
+
     /// Allows or forbids credentials from the cloud's instance metadata service.
     #[must_use]
     pub fn with_instance_credentials(self, allows_instance_credentials: bool) -> Self {
@@ -152,15 +157,19 @@ impl Location {
             let problem = "it must not start with /, or contain //, /./, /../ or control characters";
             return Err(ConfigError(format!("invalid prefix {prefix:?}: {problem}")));
         }
-        Ok(Self {
+        Ok(Self { prefix: prefix.to_owned(), ..Self::without_prefix(place) })
+    }
+
+    fn without_prefix(place: Place) -> Self {
+        Self {
             place,
-            prefix: prefix.to_owned(),
+            prefix: String::new(),
             layout: Layout::Manifests,
             settings: BTreeMap::new(),
             allows_instance_credentials: false,
             is_for_command: false,
             unused: Vec::new(),
-        })
+        }
     }
 
     fn of_aiven(keys: &mut BTreeMap<&str, &str>) -> Result<Self, ConfigError> {

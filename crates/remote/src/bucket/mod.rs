@@ -38,8 +38,8 @@ pub use cloud::{Variables, process_variables};
 pub use location::Location;
 #[cfg(test)]
 pub(crate) use manifest::Manifest;
-pub use segments::Found;
-pub(crate) use segments::{Listed, PART_BYTES, Upload};
+pub use segments::{Found, Upload};
+pub(crate) use segments::{Listed, PART_BYTES};
 
 /// Object that names the cluster to which the others belong.
 pub(crate) const OWNER: &str = "klamm/owner";
@@ -201,7 +201,10 @@ impl Bucket {
     }
 
     /// Reads a part of an object.
-    async fn get_range(&self, name: &str, range: Range<u64>) -> Result<Bytes, RemoteError> {
+    ///
+    /// # Errors
+    /// The request fails, or the object is too short.
+    pub async fn get_range(&self, name: &str, range: Range<u64>) -> Result<Bytes, RemoteError> {
         match self.timed(self.store.get_range(&self.path(name)?, range.clone())).await {
             Ok(bytes) if bytes.len() as u64 == range.end - range.start => return Ok(bytes),
             Ok(_) => {}
@@ -241,7 +244,10 @@ impl Bucket {
     }
 
     /// Writes an object that [`Self::get`] has to be able to read.
-    pub(crate) async fn put_whole(&self, name: &str, content: Bytes) -> Result<(), RemoteError> {
+    ///
+    /// # Errors
+    /// It is too large, or the request fails.
+    pub async fn put_whole(&self, name: &str, content: Bytes) -> Result<(), RemoteError> {
         if content.len() as u64 > OBJECT_BYTES_MAX {
             return Err(RemoteError::new(format!(
                 "{}{name} would have more than {OBJECT_BYTES_MAX} bytes",
@@ -292,7 +298,10 @@ impl Bucket {
 
     /// Returns the names of the objects in a directory, and when they were written. Includes those whose write was killed,
     /// of which only a file system keeps parts.
-    async fn list_written(&self, directory: &str) -> Result<BTreeMap<String, TimestampMs>, RemoteError> {
+    ///
+    /// # Errors
+    /// A request fails.
+    pub async fn list_written(&self, directory: &str) -> Result<BTreeMap<String, TimestampMs>, RemoteError> {
         let mut objects = self.list_with(directory, |object| object.last_modified.timestamp_millis()).await?;
         let Some(root) = &self.directory else { return Ok(objects) };
         let path = root.join(self.key(directory));

@@ -398,8 +398,8 @@ pub(crate) struct Listed {
     pub written_ms: TimestampMs,
 }
 
-/// Upload of a segment's batches. One part is sent while the next is collected.
-pub(crate) struct Upload<'a> {
+/// Upload of a large object, such as a segment's batches. One part is sent while the next is collected.
+pub struct Upload<'a> {
     bucket: &'a Bucket,
     name: String,
     /// Begun with the first full part. A smaller object takes a single request.
@@ -411,7 +411,10 @@ pub(crate) struct Upload<'a> {
 
 impl<'a> Upload<'a> {
     pub fn new(bucket: &'a Bucket, segment: &Segment) -> Self {
-        let name = bucket.name_of(segment, LOG);
+        Self::named(bucket, bucket.name_of(segment, LOG))
+    }
+
+    pub fn named(bucket: &'a Bucket, name: String) -> Self {
         Self { bucket, name, multipart: None, sending: None, part: Vec::new(), part_bytes: 0 }
     }
 

@@ -5,6 +5,7 @@
 
 mod epochs;
 pub(crate) mod pulse;
+mod schemas;
 mod take;
 
 use std::collections::BTreeMap;
@@ -20,7 +21,7 @@ use klamm_protocol::compression::Compression;
 
 #[cfg(test)]
 pub(crate) use take::Standby;
-pub(crate) use {epochs::Walk, take::Status};
+pub(crate) use {epochs::Walk, schemas::SavedSchemas, take::Status};
 
 /// Object with the [`State`] as JSON, followed by the metadata records.
 const CLUSTER: &str = "klamm/snapshot";
@@ -30,6 +31,8 @@ const SCHEMAS: &str = "klamm/schemas";
 const HEARTBEAT: &str = "klamm/heartbeat";
 /// Longest interval of the heartbeat.
 pub const HEARTBEAT_MS: i64 = 20_000;
+/// Difference between the clocks of brokers that is allowed for.
+const CLOCK_SKEW_MS: i64 = 60_000;
 /// Key of the first record of [`CLUSTER`].
 const FORMAT: &[u8] = b"klamm snapshot 1";
 
@@ -78,12 +81,17 @@ impl Snapshot {
     /// # Errors
     /// The request fails, or the object is missing or damaged.
     pub async fn schemas(&self, bucket: &Bucket) -> Result<Vec<RecordView>, RemoteError> {
-        if !self.state.has_schemas {
-            return Ok(Vec::new());
-        }
-        let object = bucket.get(SCHEMAS).await?;
-        if object.is_empty() { Ok(Vec::new()) } else { records(&object) }
-            .map_err(|problem| bucket.damaged(SCHEMAS, problem))
+        let object = match bucket.get(SCHEMAS).await {
+            Err(error) if error.is_not_found && !self.state.has_schemas => Bytes::new(),
+            object => object?,
+        };
+        let found = if object.is_empty() { Ok(Vec::new()) } else { records(&object) };
+        let mut found = found.map_err(|problem| bucket.damaged(SCHEMAS, problem))?;
+        // The first schemas may be newer than the snapshot. Older ones are those of a previous owner, or of a deleted topic.
+        found.retain(|record| {
+            self.state.has_schemas || record.timestamp >= self.state.taken_ms - CLOCK_SKEW_MS
+        });
+        Ok(found)
     }
 
     pub(crate) fn encode(&self) -> Result<Bytes, RemoteError> {

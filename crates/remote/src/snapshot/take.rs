@@ -7,29 +7,21 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::ObjectMeta;
-use uuid::Uuid;
 
 use super::epochs::{self, Walk};
-use super::{ByPartition, CLUSTER, Commit, HEARTBEAT_MS, SCHEMAS, Snapshot, State};
+use super::{ByPartition, CLUSTER, Commit, HEARTBEAT_MS, Snapshot, State};
 use crate::{RemoteError, RemoteStorage, TOPIC};
-use klamm_base::types::{
-    CONSUMER_OFFSETS_TOPIC, LeaderEpoch, NodeId, Offset, TimestampMs, TopicPartition, kafka_id,
-};
+use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, LeaderEpoch, NodeId, TimestampMs, TopicPartition, kafka_id};
 use klamm_client::cluster::Cluster;
-use klamm_client::failure::{Failure, only};
+use klamm_client::failure::Failure;
 use klamm_client::groups;
 use klamm_client::offsets::{self, EARLIEST, LATEST};
-use klamm_client::reader::{Extent, Scan, extents};
 use klamm_config::BrokerConfig;
 use klamm_metadata::{ConfigResource, Image, ResourceType, snapshot};
-use klamm_protocol::batch::BatchBuilder;
 use klamm_records::metadata_record::{ConfigRecord, Record};
-use klamm_registry::TOPIC as SCHEMAS_TOPIC;
 
 /// Groups whose offsets are requested at the same time.
 const GROUPS_TOGETHER: usize = 8;
-/// Time after which unchanged schemas are written again, as a former leader may have replaced them by older ones.
-const SCHEMAS_MS: i64 = 600_000;
 /// Pause after a failure, unless the interval is shorter.
 const RETRY_MS: i64 = 10_000;
 /// Intervals, and least time, for which the snapshot is unchanged before another broker takes over.
@@ -42,9 +34,6 @@ pub(crate) struct Status {
     pub written_ms: Option<TimestampMs>,
     pub has_failed: bool,
 }
-
-/// Schemas that this broker wrote last: the topic's id and end offset, and the time.
-type WrittenSchemas = Option<((Uuid, Offset), i64)>;
 
 /// Decides whether a broker writes in place of the leader. Of several that begin together, the last to write continues.
 #[derive(Debug, Default)]
@@ -90,7 +79,7 @@ impl RemoteStorage {
         let (metadata, clock) = (&self.host.metadata, &self.host.clock);
         let is_writer = |image: &Image| self.is_writer(image);
         let patience_ms = interval_ms.saturating_mul(TAKEOVER_INTERVALS).max(TAKEOVER_MS_MIN);
-        let (mut schemas, mut standby) = (None, Standby::default());
+        let mut standby = Standby::default();
         loop {
             if !metadata.wait_until(clock, i32::MAX.into(), |image| image.topics.get(TOPIC).is_some()).await {
                 continue;
@@ -103,12 +92,12 @@ impl RemoteStorage {
                 clock.steady_ms(),
                 patience_ms,
             ) {
-                (*self.snapshots.lock(), schemas) = (Status::default(), None);
+                *self.snapshots.lock() = Status::default();
                 metadata.wait_until(clock, interval_ms.min(i32::MAX.into()), is_writer).await;
                 continue;
             }
             let began_ms = clock.steady_ms();
-            let written = Box::pin(self.write_snapshot(&mut schemas)).await;
+            let written = Box::pin(self.write_snapshot()).await;
             if !is_leader && written.is_ok() {
                 standby.seen = self.tier.bucket.head(CLUSTER).await.ok().flatten();
             }
@@ -124,14 +113,16 @@ impl RemoteStorage {
         }
     }
 
-    async fn write_snapshot(&self, schemas: &mut WrittenSchemas) -> Result<TimestampMs, RemoteError> {
+    async fn write_snapshot(&self) -> Result<TimestampMs, RemoteError> {
         self.tier.claim().await?;
         let (taken_ms, client) = (self.host.clock.now_ms(), self.journal.client().await?);
         // Fails on a broker that is cut off, which could otherwise replace a newer snapshot.
         let image = self.journal.current_image().await?;
         let mut state = State { taken_ms, ..self.logs(client, &image).await? };
         state.groups = committed(client).await?;
-        state.has_schemas = self.write_schemas(client, &image, schemas).await?;
+        self.tier.claim().await?;
+        state.has_schemas =
+            self.journal.schemas.save(client, &image, &self.tier.bucket, &self.host.clock).await?;
         let later = self.journal.current_image().await?;
         // A broker lists only the groups that it coordinates at that moment.
         let coordinators = coordinators(&image);
@@ -192,28 +183,6 @@ impl RemoteStorage {
         }
         Ok(state)
     }
-
-    /// Returns false if the cluster has no schemas.
-    async fn write_schemas(
-        &self,
-        client: &Arc<Cluster>,
-        image: &Image,
-        written: &mut WrittenSchemas,
-    ) -> Result<bool, RemoteError> {
-        // The registry does not use a topic with more partitions.
-        let Some(topic) = image.topics.get(SCHEMAS_TOPIC).filter(|topic| topic.partition_count() == 1) else {
-            return Ok(false);
-        };
-        let extent = only(extents(client, SCHEMAS_TOPIC).await?, SCHEMAS_TOPIC)?;
-        let (version, now_ms) = ((topic.id, extent.end), self.host.clock.steady_ms());
-        if written.is_none_or(|(before, at_ms)| before != version || now_ms - at_ms >= SCHEMAS_MS) {
-            let object = records_until(client, &extent).await?;
-            self.tier.claim().await?;
-            self.tier.bucket.put_whole(SCHEMAS, object).await?;
-            *written = Some((version, now_ms));
-        }
-        Ok(true)
-    }
 }
 
 /// Encodes the metadata that a restored cluster keeps. A broker's own configuration may have passwords.
@@ -273,16 +242,4 @@ async fn committed(client: &Arc<Cluster>) -> Result<BTreeMap<String, ByPartition
         }
     };
     stream::iter(names).map(of_group).buffer_unordered(GROUPS_TOGETHER).try_collect().await
-}
-
-/// Returns the records of a partition as one batch, or nothing if it has none.
-async fn records_until(client: &Cluster, extent: &Extent) -> Result<Bytes, Failure> {
-    let (mut scan, mut batch) = (Scan::new(&client.with_own_connections(), extent), BatchBuilder::new());
-    while let Some(record) = scan.next().await? {
-        batch = batch.record(record.timestamp, record.key.as_deref(), record.value.as_deref());
-    }
-    if scan.may_lack_keys {
-        return Err(Failure::Failed(format!("{SCHEMAS_TOPIC} was compacted while it was read")));
-    }
-    Ok(if batch.record_count() == 0 { Bytes::new() } else { batch.build() })
 }

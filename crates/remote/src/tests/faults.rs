@@ -177,6 +177,10 @@ impl MemoryJournal {
 }
 
 impl Journal for MemoryJournal {
+    fn save_schemas<'a>(&'a self, _: &'a crate::bucket::Bucket) -> Reply<'a, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
     fn id(&self) -> Option<Uuid> {
         Some(Uuid::from_u128(9))
     }

@@ -1,6 +1,7 @@
 //! The loss of a cluster, and its return from a backup or from one surviving node.
 
 use std::fs;
+use std::net::TcpStream;
 
 use integration::cluster::work::Progress;
 use integration::cluster::{Cluster, Layout, Voters};
@@ -12,34 +13,70 @@ use super::life::{Life, ORDERS, compare_transactions, note, within};
 use super::operator::Action;
 use super::setup::{COMBINED, MACHINES};
 
+/// Number of backups that stay.
+const KEPT: usize = 2;
+
+/// Runs a command that must succeed.
+fn expect(line: &str) -> String {
+    klamm(line).unwrap_or_else(|error| panic!("klamm {line}: {error}"))
+}
+
+/// Checks that the older backups are gone, and that this has not damaged the others.
+fn verify_backups() {
+    let list = expect("backup backups --list");
+    let ids: Vec<&str> =
+        list.lines().filter_map(|line| line.split(' ').next()).filter(|id| id.ends_with('Z')).collect();
+    assert!((1..=KEPT).contains(&ids.len()), "{list}");
+    for id in ids {
+        expect(&format!("backup backups --verify --id {id}"));
+    }
+}
+
 impl Life {
-    /// Returns the number of records of the continuous load that the backup must have.
+    /// Adds a backup. Returns the number of records of the continuous load that it must have.
     pub fn back_up(&self, cluster: &Cluster, progress: &Progress<'_>) -> u64 {
         note("Backup", "under load");
         let records = progress.records();
-        insist("backup monday --throttle 50M", &self.bootstrap(cluster));
+        insist(&format!("backup backups --keep {KEPT} --throttle 50M"), &self.bootstrap(cluster));
         records
     }
 
     pub fn restore(&mut self, cluster: &mut Cluster, records: u64) {
-        let report = klamm("restore monday --data-dir restored").expect("a restore");
-        let id = report
-            .split("Restored as node ")
-            .nth(1)
-            .and_then(|rest| rest.split(' ').next()?.parse().ok())
-            .expect(&report);
-        note("Restore", format!("as node {id}"));
-        self.destroy(cluster, &Vec::from_iter(1..=MACHINES));
-        klamm(&format!("restore monday --data-dir {}", cluster.node(id).data().display()))
-            .expect("a restore");
-        if self.setup.tiering {
+        verify_backups();
+        let (machines, mut command) = (Vec::from_iter(1..=MACHINES), "restore backups".to_owned());
+        let adds_bucket = self.setup.tiering && self.random.one_in(2);
+        if adds_bucket {
+            note("RestoreWithBucket", "");
+            command = format!("{command} --remote {}", file("bucket"));
+        }
+        // A restore refuses a static quorum of dedicated controllers.
+        let members = if self.setup.voters == Voters::Fixed && self.setup.controllers == 0 {
+            let voters = self.random.shuffled(self.controllers(cluster));
+            note("RestoreStaticQuorum", format!("on the first of {voters:?}"));
+            self.destroy(cluster, &machines);
+            expect(&format!("{command} --config {}", cluster.node(voters[0]).properties().display()));
+            voters
+        } else {
+            let report = expect("restore backups --data-dir restored");
+            let id = report
+                .split("Restored as node ")
+                .nth(1)
+                .and_then(|rest| rest.split(' ').next()?.parse().ok())
+                .expect(&report);
+            note("Restore", format!("as node {id}"));
+            self.forget_quorum(cluster, &machines);
+            self.destroy(cluster, &machines);
+            expect(&format!("{command} --data-dir {}", cluster.node(id).data().display()));
+            vec![id]
+        };
+        if self.setup.tiering && !adds_bucket {
             fs::remove_file(file("bucket/klamm/owner")).expect("the lost cluster owns the bucket");
         }
         // The lost cluster has deleted segments since the backup.
         for topic in self.model.topics.values_mut() {
             topic.is_lost |= topic.expires() && topic.config.contains_key("remote.storage.enable");
         }
-        self.rebuild(cluster, id, records);
+        self.rebuild(cluster, &members, records);
     }
 
     /// Loses all nodes but one, if that has a replica of the internal topics.
@@ -48,18 +85,18 @@ impl Life {
             let id = self.random.pick(self.controllers(cluster));
             note("Recover", format!("node {id}"));
             self.await_health(cluster);
-            self.destroy(cluster, &Vec::from_iter((1..=MACHINES).filter(|other| *other != id)));
+            let others = Vec::from_iter((1..=MACHINES).filter(|other| *other != id));
+            self.forget_quorum(cluster, &others);
+            self.destroy(cluster, &others);
             klamm(&format!("recover --data-dir {} --accept-data-loss", cluster.node(id).data().display()))
                 .expect("a recovery");
             self.model.topics.values_mut().for_each(|topic| topic.is_lost |= topic.replicas < self.replicas);
-            self.rebuild(cluster, id, records);
+            self.rebuild(cluster, &[id], records);
         }
     }
 
-    /// Kills all nodes, and gives these machines empty disks and files without a quorum.
-    fn destroy(&mut self, cluster: &mut Cluster, ids: &[i32]) {
-        self.members.iter().for_each(|id| cluster.freeze(*id));
-        self.members.iter().for_each(|id| cluster.kill9(*id));
+    /// Gives these machines files without a quorum.
+    fn forget_quorum(&mut self, cluster: &mut Cluster, ids: &[i32]) {
         self.setup.voters = Voters::Founded;
         cluster.reconfigure(ids, |layout| Layout {
             voters: Voters::Founded,
@@ -67,6 +104,12 @@ impl Life {
             ..layout
         });
         self.set_options(cluster);
+    }
+
+    /// Kills all nodes, and gives these machines empty disks.
+    fn destroy(&self, cluster: &mut Cluster, ids: &[i32]) {
+        self.members.iter().for_each(|id| cluster.freeze(*id));
+        self.members.iter().for_each(|id| cluster.kill9(*id));
         for id in ids {
             cluster.wipe(*id);
             cluster.node_mut(*id).join = None;
@@ -74,13 +117,19 @@ impl Life {
         }
     }
 
-    /// Starts the single node, and grows it to three again.
-    fn rebuild(&mut self, cluster: &mut Cluster, id: i32, records: u64) {
-        (self.members, self.replicas) = ([id].into(), 1);
-        self.model.topics.values_mut().for_each(|topic| topic.replicas = 1);
-        cluster.launch(id);
+    /// Starts the voters, of which only the first has data, and grows the cluster to at least three nodes.
+    fn rebuild(&mut self, cluster: &mut Cluster, voters: &[i32], records: u64) {
+        self.members = voters.iter().copied().collect();
+        self.replicas = self.replicas.min(voters.len());
+        self.model.topics.values_mut().for_each(|topic| topic.replicas = topic.replicas.min(voters.len()));
+        let first = cluster.node(voters[0]).controller_address();
+        cluster.launch(voters[0]);
+        for id in &voters[1..] {
+            cluster.until("the restored node to listen", |_| TcpStream::connect(&first).ok());
+            cluster.launch(*id);
+        }
         self.settle(cluster);
-        self.perform(cluster, &[Action::Join, Action::Join]);
+        self.perform(cluster, &vec![Action::Join; 3_usize.saturating_sub(voters.len())]);
         self.perform(cluster, &[Action::Replicate, Action::RegisterSchema]);
         let found = within(cluster, ORDERS, |cluster| {
             Ok(read_all(&mut cluster.routes(), ORDERS).ok_or("a failed read")?)

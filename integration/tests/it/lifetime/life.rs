@@ -79,6 +79,8 @@ pub fn all_events() -> impl Iterator<Item = String> {
         "CheckFailover",
         "CheckUnready",
         "Restore",
+        "RestoreStaticQuorum",
+        "RestoreWithBucket",
         "Recover",
     ];
     let named = others.into_iter().chain(STATES.map(|(name, _)| name)).map(str::to_owned);
@@ -221,7 +223,14 @@ impl Life {
         (life, cluster)
     }
 
-    fn grow_old(&mut self, cluster: &mut Cluster, progress: &Progress<'_>, seed: u64, steps: &[u64]) {
+    /// Returns what [`Self::back_up`] did last, in a life that has backups.
+    fn grow_old(
+        &mut self,
+        cluster: &mut Cluster,
+        progress: &Progress<'_>,
+        seed: u64,
+        steps: &[u64],
+    ) -> Option<u64> {
         let first = [
             Action::Churn,
             Action::CreateTopic,
@@ -237,13 +246,17 @@ impl Life {
         }
         // Each step has its own seed, so that leaving one out changes the others as little as possible.
         let random = |number: u64| Random::new(Random::new(seed).below(u64::MAX) ^ number);
+        let (mut at_the_end, mut backed_up) = (random(0), None);
+        let has_backups = at_the_end.one_in(3);
         for number in steps {
             note("Step", number);
             self.random = random(*number);
             self.step(cluster);
             progress.await_batches(cluster, 1);
+            backed_up = has_backups.then(|| self.back_up(cluster, progress));
         }
-        self.random = random(0);
+        self.random = at_the_end;
+        backed_up
     }
 }
 
@@ -284,8 +297,7 @@ pub fn live(seed: u64, steps: &[u64], release: Option<PathBuf>) {
     let (mut backed_up, mut records) = (None, 0);
     let counts = under_transactions(work, |_, _| {
         let summary = under_load(cluster, &load, |cluster, progress| {
-            life.grow_old(cluster, progress, seed, steps);
-            backed_up = life.random.one_in(3).then(|| life.back_up(cluster, progress));
+            backed_up = life.grow_old(cluster, progress, seed, steps);
         });
         records = summary.records;
     });

@@ -91,7 +91,7 @@ fn the_registry_has_its_schemas_settings_and_deletions() {
     let fixture = Fixture::unpack("format-3-schemas");
     let mut broker = fixture.serve(&[&schemas::option()]);
     across_restarts(&mut broker, schemas::check);
-    schemas::check_next_id(&broker);
+    schemas::check_next_id(&broker, false);
 }
 
 /// Topics that a user sees; `None` if the login fails.
@@ -176,7 +176,7 @@ fn a_backup_is_restored() {
     let mut broker = restored.serve(&[&schemas::option()]);
     across_restarts(&mut broker, |broker| check_filled(broker, 3..25, 0..20));
     check_append(&mut connect(broker.bootstrap()), "orders", 25);
-    schemas::check_next_id(&broker);
+    schemas::check_next_id(&broker, true);
     drop(broker);
     assert_eq!(visible_to(&restored.serve(&ADMIN), "carol").as_deref(), Some("orders"));
 }
@@ -189,7 +189,13 @@ fn unpack_tiered() -> (Fixture, Fixture) {
 }
 
 /// Checks a node whose topics have these offsets, and that it continues to copy to the bucket.
-fn check_tiered(directory: &Fixture, bucket: &Fixture, orders: Range<u16>, plain: Range<u16>) {
+fn check_tiered(
+    directory: &Fixture,
+    bucket: &Fixture,
+    orders: Range<u16>,
+    plain: Range<u16>,
+    is_restored: bool,
+) {
     let remote = format!("--remote={}", bucket.path().display());
     let mut broker = directory.serve(&[
         &remote,
@@ -219,7 +225,7 @@ fn check_tiered(directory: &Fixture, bucket: &Fixture, orders: Range<u16>, plain
             settings.map(|(key, value)| (key.to_owned(), value.to_owned()))
         );
     });
-    schemas::check_next_id(&broker);
+    schemas::check_next_id(&broker, is_restored);
 
     let (connection, end) = (&mut connect(broker.bootstrap()), i64::from(orders.end));
     check_append(connection, "orders", end);
@@ -238,12 +244,12 @@ fn check_tiered(directory: &Fixture, bucket: &Fixture, orders: Range<u16>, plain
 #[test]
 fn a_tiered_directory_opens_with_its_local_and_remote_records() {
     let (directory, bucket) = unpack_tiered();
-    check_tiered(&directory, &bucket, 3..25, 0..20);
+    check_tiered(&directory, &bucket, 3..25, 0..20, false);
 }
 
 #[test]
 fn a_cluster_is_restored_from_its_bucket_alone() {
     let (_, bucket) = unpack_tiered();
     let restored = restore(&format!("--remote {}", bucket.path().display()));
-    check_tiered(&restored, &bucket, 3..20, 0..0);
+    check_tiered(&restored, &bucket, 3..20, 0..0, true);
 }

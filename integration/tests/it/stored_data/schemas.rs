@@ -60,9 +60,10 @@ pub(super) fn check(broker: &Klamm) {
     assert_eq!(get(broker, "/config/money").status, 404);
 }
 
-/// Registers a schema. The highest id, 9, was permanently deleted and must not be given again.
-pub(super) fn check_next_id(broker: &Klamm) {
+/// Registers a schema. The highest id, 9, was permanently deleted and must not be given again. A restore skips more.
+pub(super) fn check_next_id(broker: &Klamm, is_restored: bool) {
     let url = format!("{}/subjects/next/versions", broker.registry_url());
     let answer = call("POST", &url, Some(&json!({ "schema": "\"float\"" }))).expect("the registry serves");
-    assert_eq!(answer.success().json()["id"], 10);
+    let id = answer.success().json()["id"].as_i64().expect("an id");
+    assert!(if is_restored { id > 100_009 } else { id == 10 }, "{id}");
 }

@@ -6,6 +6,7 @@ use super::clusters::{create_tiered, start_on, tier};
 use super::{klamm, tool};
 use integration::cluster::PATIENCE;
 use integration::{Klamm, http, until};
+use serde_json::json;
 
 fn metric(node: &Klamm, name: &str) -> Option<i64> {
     let page = http::get(&format!("{}/metrics", node.admin_url()))?.body;
@@ -85,4 +86,42 @@ fn the_recovery_point_is_shown_and_the_bucket_stays_guarded_after_its_claim_has_
     let restore = format!("restore --remote {url} --data-dir {}", scratch.path().join("new").display());
     assert_eq!(klamm(&restore, "", &[]).contains("is still running").code, 1);
     tier(node.bootstrap(), "b");
+}
+
+#[test]
+fn a_backup_gets_the_newer_segments_and_schemas_of_the_bucket() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| scratch.path().join(name).display().to_string();
+    let (url, backup) = (path("bucket"), path("backup"));
+    let start = |name: &str| start_on(&url, &scratch.path().join(name), &["--schema-registry=127.0.0.1:0"]);
+    let register = |node: &Klamm, subject: &str| {
+        let schema = json!({ "schema": format!(r#"{{"type":"fixed","name":"{subject}","size":1}}"#) });
+        let url = format!("{}/subjects/{subject}/versions", node.registry_url());
+        until("a schema id", PATIENCE, || {
+            http::call("POST", &url, Some(&schema)).ok().filter(|one| one.status == 200)?.json()["id"]
+                .as_i64()
+        })
+    };
+    let read = |node: &Klamm, options: &str| {
+        tool(node.bootstrap(), &format!("console-consumer --from-beginning {options}"), "").success().stdout
+    };
+    let original = start("original");
+    create_tiered(original.bootstrap(), "");
+    tier(original.bootstrap(), "a\nb");
+    tool(original.bootstrap(), "console-producer --topic plain", "x").success().lacks("Error");
+    assert_eq!(read(&original, "--topic orders --group billing --max-messages 2"), "a\nb\n");
+    tool(original.bootstrap(), &format!("backup {backup}"), "").success().contains("complete");
+    let later = register(&original, "later");
+    tier(original.bootstrap(), "c\nd");
+    drop(original);
+
+    let report = klamm(&format!("restore {backup} --remote {url} --data-dir {}", path("new")), "", &[]);
+    report.success().contains("process the later records again: billing.");
+    let node = start("new");
+    assert_eq!(read(&node, "--topic orders --max-messages 4"), "a\nb\nc\nd\n");
+    assert_eq!(read(&node, "--topic orders --group billing --max-messages 2"), "c\nd\n");
+    assert_eq!(read(&node, "--topic plain --max-messages 1"), "x\n");
+    assert_eq!(register(&node, "later"), later);
+    assert!(register(&node, "new") > later + 100_000);
+    tier(node.bootstrap(), "e");
 }

@@ -8,7 +8,7 @@
 {{- fail (printf "controllers=%d needs at least that many replicas" $controllers) }}
 {{- end }}
 {{- /* Labels and the names of Services have 63 characters. Kubernetes accepts a longer StatefulSet, but creates no pod. */}}
-{{- $longest := .Values.external.enabled | default false | ternary 44 52 }}
+{{- $longest := .Values.external.enabled | default false | ternary 44 (empty .Values.backup.location | ternary 52 45) }}
 {{- if gt (len $name) $longest }}
 {{- fail (printf "the name %s is too long for Kubernetes: set fullnameOverride to at most %d characters" $name $longest) }}
 {{- end }}
@@ -53,6 +53,11 @@
 {{- if and .Values.schemaRegistry.enabled (eq (get $config "listener.name.controller.ssl.client.auth") "required") (not $hasLogin) }}
 {{- fail "with tls.secretName, clients of the schema registry must authenticate: set users.secretName or tls.clientAuth" }}
 {{- end }}
+{{- $isAdmitted := or $hasLogin .Values.backup.clientSecretName (eq (get $config "klamm.backup.allow.anonymous" | lower) "true") }}
+{{- if and .Values.backup.location (not $isAdmitted) }}
+{{- fail "a backup must authenticate: set users.secretName or tls.clientAuth, or let every client make one with klamm.backup.allow.anonymous=true in config" }}
+{{- end }}
+{{- include "klamm.checkRecovery" . }}
 {{- with regexFind `(?m)^log\.dirs=.*$` $properties | trimPrefix "log.dirs=" }}
 {{- if ne . (get $config "log.dirs") }}
 {{- fail (printf "the nodes have their data in %s, and would start empty with another log.dirs in config" .) }}
@@ -77,6 +82,40 @@
 {{- range untilStep $replicas $nodes 1 }}
 {{- if not (has . $removed) }}
 {{- fail (printf "replicas=%d would remove node %d, which may hold the only replica of a partition: drain it with klamm decommission --no-wait, then add it to removedNodes" $replicas .) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses a backup that would vanish with its pod, and a restore that would not happen. */}}
+{{- define "klamm.checkRecovery" -}}
+{{- $location := .Values.backup.location | default "" }}
+{{- if and $location (not (regexMatch "^(s3|az|gs)://" $location)) }}
+{{- $isKept := dict }}
+{{- range .Values.extraVolumes }}{{ $_ := set $isKept .name (not (or (hasKey . "emptyDir") (hasKey . "ephemeral"))) }}{{ end }}
+{{- $isMounted := false }}
+{{- range .Values.extraVolumeMounts }}
+{{- if and (get $isKept .name) (hasPrefix (printf "%s/" (clean .mountPath)) (printf "%s/" (clean $location))) }}{{ $isMounted = true }}{{ end }}
+{{- end }}
+{{- if not $isMounted }}
+{{- fail "backup.location must begin with s3://, az:// or gs://, or be a directory in a persistent volume of extraVolumeMounts" }}
+{{- end }}
+{{- end }}
+
+{{- $restore := .Values.restore }}
+{{- if and $restore.id (not $restore.location) }}
+{{- fail "restore.id needs restore.location" }}
+{{- end }}
+{{- if and $restore.keepTopics (not (and $restore.location $restore.remote)) }}
+{{- fail "restore.keepTopics needs restore.location and restore.remote" }}
+{{- end }}
+{{- $name := include "klamm.name" . }}
+{{- $hasBegun := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "template" "spec" "initContainers" list }}
+{{- if and (or $restore.location $restore.remote) (not $hasBegun) }}
+{{- /* Only the claims that a StatefulSet has created have its labels. */}}
+{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
+{{- if and (regexMatch (printf `^data-%s-\d+$` (regexQuoteMeta $name)) .metadata.name) (eq (dig "metadata" "labels" "app.kubernetes.io/instance" "" .) $name) }}
+{{- fail (printf "a restore never overwrites, and the volume claim %s exists: uninstall the release and delete its claims, or keep their data and remove the restore values" .metadata.name) }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -11,6 +11,8 @@ Every template begins with this: it is empty if the chart is disabled. It also a
   "external" (dict "type" "LoadBalancer" "nodePort" 30094)
   "schemaRegistry" (dict "port" 8081)
   "serviceMonitor" (dict "tlsConfig" dict)
+  "backup" (dict "schedule" "*/15 * * * *" "keep" 288)
+  "restore" dict
   "config" dict
 }}
 {{- range $name, $keys := $defaults }}

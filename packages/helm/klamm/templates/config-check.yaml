@@ -3,7 +3,7 @@
 {{- $name := printf "%s-check" (include "klamm.name" .) }}
 {{- /* The pod of node 0, as its variables and files are part of the configuration. */}}
 {{- $template := (include (print .Template.BasePath "/statefulset.yaml") . | fromYaml).spec.template }}
-{{- $pod := omit $template.spec "topologySpreadConstraints" "affinity" }}
+{{- $pod := omit $template.spec "topologySpreadConstraints" "affinity" "initContainers" }}
 {{- with dig "affinity" "nodeAffinity" nil $template.spec }}
 {{- $_ := set $pod "affinity" (dict "nodeAffinity" .) }}
 {{- end }}

@@ -16,6 +16,15 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "klamm.selector" . | nindent 14 }}
+    {{- if .Values.backup.location }}
+    - ports:
+        - port: kafka
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: klamm-backup
+              app.kubernetes.io/instance: {{ include "klamm.name" . }}
+    {{- end }}
     # A rule without peers admits everybody, so an empty list gets no rule.
     {{- range $port, $peers := dict "kafka" .Values.networkPolicy.clients "admin" .Values.networkPolicy.admin }}
     {{- with $peers }}

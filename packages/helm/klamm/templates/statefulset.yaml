@@ -50,75 +50,18 @@ spec:
           labelSelector:
             matchLabels:
               {{- include "klamm.selector" . | nindent 14 }}
+      {{- if or .Values.restore.location .Values.restore.remote }}
+      initContainers:
+        - {{ include "klamm.restoreContainer" . | indent 10 | trim }}
+      {{- end }}
       containers:
         - name: klamm
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
           command:
             - /bin/sh
             - -c
             - |
               {{- .Files.Get "files/start.sh" | trim | nindent 14 }}
-          env:
-            - name: POD
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            - name: NAMESPACE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.namespace
-            - name: KAFKA_NODE_ID
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-            - name: CONTROLLERS
-              value: {{ include "klamm.controllers" . | quote }}
-            {{- if $isCluster }}
-            - name: AWAITED_ADDRESS
-              valueFrom:
-                fieldRef:
-                  fieldPath: status.podIP
-            {{- end }}
-            {{- if .Values.external.enabled }}
-            - name: NODE
-              value: $(KAFKA_NODE_ID)
-            - name: HOST_IP
-              valueFrom:
-                fieldRef:
-                  fieldPath: status.hostIP
-            - name: EXTERNAL_HOST
-              value: {{ .Values.external.host | default "$(HOST_IP)" | quote }}
-            {{- if eq .Values.external.type "NodePort" }}
-            - name: EXTERNAL_NODE_PORT
-              value: {{ int .Values.external.nodePort | quote }}
-            {{- end }}
-            {{- end }}
-            - name: KAFKA_ADVERTISED_LISTENERS
-              {{- $own := printf "%s://$(POD).%s-nodes.$(NAMESPACE).svc:9092" (include "klamm.listener" .) (include "klamm.name" .) }}
-              value: {{ get .Values.config "advertised.listeners" | default $own | quote }}
-            - name: KLAMM_CONFIG
-              value: /etc/klamm/server.properties
-            # IPv4 and IPv6, as the probes use the pod's address.
-            - name: KLAMM_ADMIN_LISTEN
-              value: ":9404"
-            {{- if .Values.schemaRegistry.enabled }}
-            - name: KLAMM_SCHEMA_REGISTRY
-              value: ":{{ int .Values.schemaRegistry.port }}"
-            {{- end }}
-            {{- if .Values.users.secretName }}
-            - name: KLAMM_USERS_FILE
-              value: /etc/klamm-users/users
-            - name: KLAMM_SECRETS_DIR
-              value: /etc/klamm-users
-            {{- end }}
-            {{- with .Values.authorizer.allow }}
-            - name: KLAMM_ALLOW
-              value: {{ join ";" . | quote }}
-            {{- end }}
-            {{- with .Values.extraEnv }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+          {{- include "klamm.container" . | nindent 10 }}
           {{- with .Values.extraEnvFrom }}
           envFrom:
             {{- toYaml . | nindent 12 }}
@@ -151,41 +94,6 @@ spec:
             # In a cluster, the command first waits up to 35 seconds for DNS.
             initialDelaySeconds: {{ $isCluster | ternary 45 10 }}
             failureThreshold: 6
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
-          resources:
-            {{- toYaml .Values.resources | nindent 12 }}
-          volumeMounts:
-            - name: data
-              mountPath: /var/lib/kafka/data
-            - name: config
-              mountPath: /etc/klamm
-            - name: quorum
-              mountPath: /etc/klamm-quorum
-            {{- $needsTemporary := true }}
-            {{- range .Values.extraVolumeMounts }}
-            {{- if eq (clean (toString .mountPath)) "/var/tmp" }}
-            {{- $needsTemporary = false }}
-            {{- end }}
-            {{- end }}
-            {{- if $needsTemporary }}
-            # For the temporary files of SQL queries.
-            - name: klamm-temporary
-              mountPath: /var/tmp
-            {{- end }}
-            {{- range $kind := list "tls" "users" }}
-            {{- if (get $.Values $kind).secretName }}
-            - name: {{ $kind }}
-              mountPath: /etc/klamm-{{ $kind }}
-              readOnly: true
-            {{- end }}
-            {{- end }}
-            {{- with .Values.extraVolumeMounts }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
       volumes:
         - name: config
           {{- if include "klamm.configIsSecret" . }}
@@ -199,7 +107,7 @@ spec:
         - name: quorum
           configMap:
             name: {{ include "klamm.name" . }}-quorum
-        {{- if $needsTemporary }}
+        {{- if include "klamm.needsTemporary" . }}
         - name: klamm-temporary
           emptyDir: {}
         {{- end }}

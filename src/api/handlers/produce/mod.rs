@@ -67,7 +67,7 @@ pub(in crate::api) fn begin(
                 Ok(pending) if acks == ACKS_ALL => {
                     in_sync(pending, &context.broker.clock, deadline_ms).await.map_err(Rejection::from)
                 }
-                Ok(pending) => pending.await.map_err(Rejection::from),
+                Ok(pending) => pending.stored().await.map_err(Rejection::from),
                 Err(rejection) => Err(rejection),
             };
             failed = response::add(&mut response, &context, (topic, index), stored, version).or(failed);

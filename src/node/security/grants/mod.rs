@@ -261,7 +261,7 @@ pub(crate) async fn store(handles: &BrokerHandles, grants: Grants) -> Result<(),
     }
     changes.announce(&mut claims);
     let announced = claims.take_changes();
-    retry(clock, timeout_ms, || requests::alter_claims(handles, &announced, timeout_ms)).await?;
+    retry(clock, timeout_ms, || requests::alter_state(handles, &announced, timeout_ms)).await?;
     Ledger::remove(&handles.data_dir);
     retry(clock, timeout_ms, || changes.send(handles, timeout_ms)).await?;
     if !handles.metadata.wait_until(clock, timeout_ms, |image| changes.are_in(&before, image)).await {
@@ -271,7 +271,7 @@ pub(crate) async fn store(handles: &BrokerHandles, grants: Grants) -> Result<(),
     let after = handles.metadata.image();
     grants.settle(&mut claims, &changes, &after);
     let settled = claims.take_changes();
-    retry(clock, timeout_ms, || requests::alter_claims(handles, &settled, timeout_ms)).await?;
+    retry(clock, timeout_ms, || requests::alter_state(handles, &settled, timeout_ms)).await?;
     if handles.access.is_none() && after.security.acls().iter().next().is_some() {
         klamm_base::warn!("this node does not enforce the stored ACLs: start it with --allow");
     }

@@ -132,8 +132,8 @@ pub(crate) async fn delete_acls(
     outcome(handles.controller.call(request, 2..=3, timeout_ms).await)
 }
 
-/// Sets and deletes keys of the cluster's configuration.
-pub(super) async fn alter_claims(
+/// Sets and deletes internal keys of the cluster's configuration.
+pub(crate) async fn alter_state(
     handles: &BrokerHandles,
     changes: &[(String, ConfigOp)],
     timeout_ms: i64,

@@ -1,0 +1,107 @@
+//! Makes the checkpoints of a cluster as one point in time, and chooses those to copy.
+//!
+//! All brokers stop acknowledging writes, then make their checkpoints, and then continue. Whatever a checkpoint has was
+//! written before the end of the pause. So its causes, such as the output before an offset commit or the records of a
+//! transaction before its commit, were acknowledged before the pause, and are in the checkpoints too.
+
+use std::collections::BTreeSet;
+
+use crate::coverage::{self, Census};
+use crate::error::{Result, failed};
+use crate::wire::{Ask, Listing, Request};
+use crate::{layout, parallel};
+use klamm_base::types::{NodeId, Offset};
+
+/// Attempts to make all checkpoints within one pause.
+const ATTEMPTS: usize = 3;
+
+/// The nodes of a backup.
+#[derive(Clone, Debug)]
+pub(crate) struct Scope {
+    /// All brokers that may acknowledge writes.
+    pub live: Vec<NodeId>,
+    /// Brokers that the user wants copied; empty for as few as suffice.
+    pub named: Vec<NodeId>,
+    /// Last committed offset of the metadata log; `None` if the quorum does not confirm that a node has it.
+    pub committed: Option<Offset>,
+}
+
+/// Checkpoint on a node, which is released when this is dropped.
+pub(crate) struct Held<'a> {
+    pub node: NodeId,
+    pub listing: Listing,
+    pub ask: Ask<'a>,
+}
+
+impl Drop for Held<'_> {
+    fn drop(&mut self) {
+        // Otherwise the node removes it when it is idle.
+        drop((self.ask)(self.node, Request::End { checkpoint: self.listing.checkpoint }));
+    }
+}
+
+/// Checkpoints to copy.
+pub(crate) struct Capture<'a> {
+    pub held: Vec<Held<'a>>,
+    /// True if they are one point in time.
+    pub is_consistent: bool,
+}
+
+/// Sends a request to all nodes at once. Returns `None` if one fails, and otherwise whether all respond with true.
+fn tell_all(nodes: &[NodeId], request: Request, ask: Ask<'_>) -> Option<bool> {
+    let answers = parallel::map(nodes.to_vec(), nodes.len(), |node| Ok(request.send::<bool>(node, ask).ok()));
+    let answers: Option<Vec<_>> = answers.ok()?.into_iter().collect();
+    Some(answers?.iter().all(|answer| *answer))
+}
+
+fn hold<'a>(nodes: &[NodeId], is_outdated: bool, ask: Ask<'a>) -> Result<Vec<Held<'a>>> {
+    parallel::map(nodes.to_vec(), nodes.len(), |node| {
+        let mut held = Held { node, listing: Request::Begin.send(node, ask)?, ask };
+        held.listing.census.iter_mut().for_each(|census| census.is_outdated = is_outdated);
+        match held.listing.files.iter().find(|(path, _)| !layout::is_valid(path)) {
+            Some((path, _)) => {
+                failed(format!("node {node} lists the unknown file {path:?}: use its version of klamm"))
+            }
+            None => Ok(held),
+        }
+    })
+}
+
+/// Makes the checkpoints. Of nodes that could replace each other, the `preferred` ones stay.
+pub(crate) fn capture<'a>(scope: &Scope, preferred: &BTreeSet<NodeId>, ask: Ask<'a>) -> Result<Capture<'a>> {
+    let Scope { live, named, committed } = scope;
+    let (nodes, is_outdated) = (if named.is_empty() { live } else { named }, committed.is_none());
+    // This also connects to all nodes, so that no login and no dead node prolongs the pause.
+    let may_pause =
+        live.len() > 1 && !is_outdated && tell_all(live, Request::Resume { pause: 0 }, ask).is_some();
+    for _ in (0..ATTEMPTS).filter(|_| may_pause) {
+        let pause = rand::random::<u64>().max(1);
+        let is_replicated = tell_all(live, Request::Pause { pause }, ask);
+        let held = hold(nodes, is_outdated, ask);
+        let has_lasted = tell_all(live, Request::Resume { pause }, ask) == Some(true);
+        let mut held = held?;
+        let Some(is_replicated) = is_replicated.filter(|_| has_lasted) else { continue };
+        if is_replicated && named.is_empty() {
+            drop_redundant(&mut held, preferred, committed.unwrap_or(Offset::MAX));
+        }
+        return Ok(Capture { is_consistent: is_replicated || nodes.len() == live.len(), held });
+    }
+    Ok(Capture { held: hold(nodes, is_outdated, ask)?, is_consistent: live.len() == 1 })
+}
+
+/// Releases the checkpoints without which the others still have every partition and the committed metadata.
+fn drop_redundant(held: &mut Vec<Held<'_>>, preferred: &BTreeSet<NodeId>, committed: Offset) {
+    let all: Vec<&Census> = held.iter().filter_map(|one| one.listing.census.as_ref()).collect();
+    let Some(newest) = coverage::newest(&all) else { return };
+    let mut kept: BTreeSet<NodeId> = held.iter().map(|one| one.node).collect();
+    let mut candidates = Vec::from_iter(kept.clone());
+    candidates.sort_by_key(|node| (preferred.contains(node), std::cmp::Reverse(*node)));
+    for candidate in candidates {
+        let rest = || held.iter().filter(|one| one.node != candidate && kept.contains(&one.node));
+        let copied: Vec<_> = rest().filter_map(|one| one.listing.census.as_ref()).collect();
+        if rest().any(|one| one.listing.metadata_offset >= committed) && newest.gaps(&copied).is_empty() {
+            kept.remove(&candidate);
+        }
+    }
+    held.retain(|one| kept.contains(&one.node));
+}

@@ -1,0 +1,264 @@
+//! Adds what tiered storage has beyond a backup, or beyond nothing: newer topics, and logs that end later.
+//!
+//! The records stay in the bucket: such a log begins after its last segment, and the node finds the segments by their
+//! manifests.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::bucket::Remote;
+use crate::error::{Result, failed};
+use crate::founding::{apply, put_topic, random_id};
+use crate::outcome::Backed;
+use crate::pace::Pace;
+use crate::repair::{Logs, PartitionKey, Repairs};
+use crate::report::Restored;
+use crate::tiered::{Tiered, find_logs};
+use klamm_base::types::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
+use klamm_log::{LogManager, Reason, TierState};
+use klamm_metadata::image::may_be_tiered;
+use klamm_metadata::recover::setting;
+use klamm_metadata::{ConfigResource, Image};
+use klamm_records::metadata_record::TopicRecord;
+use klamm_registry::TOPIC as SCHEMAS_TOPIC;
+use klamm_remote::TOPIC as REMOTE_TOPIC;
+
+/// What a restore takes from tiered storage.
+#[derive(Debug, Default)]
+pub(crate) struct Extension {
+    /// Time of the snapshot.
+    pub taken_ms: TimestampMs,
+    /// Partitions whose logs are those of the bucket.
+    pub tiered: BTreeMap<PartitionKey, Tiered>,
+    /// Problems of the tiered partitions that stay as in the backup.
+    pub notes: Vec<String>,
+    /// Topics that restart empty.
+    pub empty: Vec<Arc<str>>,
+    /// Topics with segments that belong to no tiered partition.
+    pub unknown: BTreeSet<Arc<str>>,
+    /// With a backup, the groups that process records again. Without, those whose offsets may be ahead of lost output.
+    pub groups: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Choice {
+    Bucket,
+    Backup,
+    /// The bucket has another history of the backup's records.
+    Diverged,
+    /// The bucket ends later, but lacks records that the backup has.
+    Damaged,
+}
+
+fn choose(backup: &TierState, bucket: &Tiered) -> Choice {
+    let epoch_at = |epochs: &[(LeaderEpoch, Offset)], offset| {
+        epochs.iter().rfind(|(_, start)| *start <= offset).map(|(epoch, _)| *epoch)
+    };
+    let (own, theirs) = (backup.offsets, &bucket.start);
+    let last = own.high_watermark.min(theirs.log_end) - 1;
+    let epochs = epoch_at(&backup.epochs, last).zip(epoch_at(&theirs.epochs, last));
+    if epochs.is_some_and(|(ours, theirs)| ours != theirs) {
+        Choice::Diverged
+    } else if theirs.log_end <= own.log_end {
+        Choice::Backup
+    } else if bucket.missing.iter().any(|gap| gap.start < own.log_end && gap.end > backup.local_start) {
+        Choice::Damaged
+    } else {
+        Choice::Bucket
+    }
+}
+
+/// Changes the image and the logs, and the backup's report if there is one. `own` is the new node's store, and `kept` are
+/// topics that stay as in the backup.
+pub(crate) fn plan(
+    remote: &Remote<'_>,
+    image: &mut Image,
+    logs: &mut Logs,
+    own: &LogManager,
+    (mut backed, kept): (Option<&mut Backed>, &[String]),
+    pace: Pace<'_>,
+) -> Result<Extension> {
+    let of_backup = if backed.is_some() { image.clone() } else { Image::empty() };
+    if let Some(backed) = &backed {
+        add_topics(remote, image, backed.manifest.created_ms(), kept)?;
+    }
+    add_schemas_topic(remote, image)?;
+    let (found, unknown) = find_logs(remote.bucket, image, &remote.state, remote.runtime, pace)?;
+    let is_empty =
+        |name: &str| may_be_tiered(name) && !image.is_tiered(name) && of_backup.topics.get(name).is_none();
+    let empty = image.topics.iter().map(|topic| &topic.name).filter(|name| is_empty(name)).cloned().collect();
+    let mut extension = Extension { taken_ms: remote.state.taken_ms, empty, unknown, ..Extension::default() };
+    for (key, mut tiered) in found {
+        let is_kept = kept.iter().any(|name| **name == *tiered.topic);
+        if let Some(log) = logs.get(&key) {
+            let (state, start) = (log.tier_state(), tiered.start.log_start);
+            let choice = choose(&state, &tiered);
+            if choice != Choice::Bucket || is_kept {
+                if choice != Choice::Diverged {
+                    log.expire_before(start.min(state.local_start), state.generation);
+                }
+                extension
+                    .notes
+                    .extend(note(choice, &state, &tiered).map(|note| format!("{}: {note}", log.name())));
+                continue;
+            }
+            if state.offsets.log_start < start {
+                tiered.lost.insert(
+                    0,
+                    format!("{} to {} (deleted since the backup)", state.offsets.log_start, start - 1),
+                );
+            }
+        } else if is_kept {
+            continue;
+        }
+        if tiered.start.log_end > 0 {
+            own.delete(key.0, &[key.1], Reason::Unused)?;
+            let log = own.create(&tiered.topic, key.0, key.1, Arc::default())?;
+            log.restart_after_remote(&tiered.start)?;
+            logs.insert(key, log);
+        }
+        extension.tiered.insert(key, tiered);
+    }
+    backed.iter_mut().for_each(|backed| extension.amend(image, logs, &mut backed.partitions));
+    Ok(extension)
+}
+
+/// Describes the problem of a partition that stays as in the backup.
+fn note(choice: Choice, backup: &TierState, bucket: &Tiered) -> Option<String> {
+    let (start, local_start) = (backup.offsets.log_start.max(bucket.start.log_start), backup.local_start);
+    let after = bucket.start.log_end.max(start)..local_start;
+    let gap =
+        bucket.missing.iter().chain([&after]).find(|gap| gap.start.max(start) < gap.end.min(local_start));
+    match choice {
+        Choice::Diverged => {
+            Some("the bucket has other records than the backup, as after an earlier restore".to_owned())
+        }
+        Choice::Damaged => {
+            Some("its newer segments are not added, as objects before them are missing".to_owned())
+        }
+        Choice::Bucket | Choice::Backup => {
+            gap.map(|gap| format!("the OBJECTS ARE MISSING from offset {} to {}", gap.start, gap.end - 1))
+        }
+    }
+}
+
+/// Takes newer topics from the snapshot, and the newer partitions and settings of tiered ones, such as a longer retention.
+fn add_topics(
+    remote: &Remote<'_>,
+    image: &mut Image,
+    created_ms: TimestampMs,
+    kept: &[String],
+) -> Result<()> {
+    if !image.topics.iter().any(|topic| remote.image.topics.by_id(topic.id).is_some()) {
+        return failed(format!(
+            "{} is the tiered storage of another cluster: it shares no topic with the backup. Check both locations",
+            remote.bucket.url()
+        ));
+    }
+    if let Some(name) = kept.iter().find(|name| image.topics.get(name).is_none()) {
+        return failed(format!("--keep-topic: the backup has no topic {name:?}"));
+    }
+    let is_newer = remote.state.taken_ms > created_ms;
+    for topic in remote.image.topics.iter() {
+        let is_taken = match image.topics.get(&topic.name) {
+            Some(known) => {
+                let is_same = known.id == topic.id && known.partition_count() <= topic.partition_count();
+                is_newer
+                    && is_same
+                    && remote.image.is_tiered(&topic.name)
+                    && !kept.iter().any(|name| **name == *topic.name)
+            }
+            None => is_newer || *topic.name == *REMOTE_TOPIC,
+        };
+        if is_taken {
+            put_topic(image, &remote.image, topic, topic.id)?;
+        }
+    }
+    Ok(())
+}
+
+/// The first schema may have been registered after the snapshot, and saved for a segment.
+fn add_schemas_topic(remote: &Remote<'_>, image: &mut Image) -> Result<()> {
+    let model = remote.image.topics.get(REMOTE_TOPIC).and_then(|topic| topic.partition(0));
+    let Some(model) =
+        model.filter(|_| !remote.schemas.is_empty() && image.topics.get(SCHEMAS_TOPIC).is_none())
+    else {
+        return Ok(());
+    };
+    let (name, topic_id) = (SCHEMAS_TOPIC.to_owned(), random_id());
+    let records = [
+        TopicRecord { name, topic_id, ..TopicRecord::default() }.into(),
+        model.to_record(topic_id, 0).into(),
+        setting(&ConfigResource::topic(SCHEMAS_TOPIC), "cleanup.policy", Some("compact")),
+    ];
+    records.into_iter().try_for_each(|record| apply(image, record))
+}
+
+impl Extension {
+    /// Brings the backup's table in line with the logs.
+    fn amend(&self, image: &Image, logs: &Logs, partitions: &mut Vec<Restored>) {
+        let key = |TopicPartition { topic, partition }: &TopicPartition| {
+            Some((image.topics.get(topic)?.id, *partition))
+        };
+        partitions.retain(|one| key(&one.partition).is_none_or(|key| !self.tiered.contains_key(&key)));
+        for one in partitions {
+            if let Some(offsets) = key(&one.partition).and_then(|key| logs.get(&key)).map(|log| log.offsets())
+            {
+                one.offsets = Some(offsets.log_start..offsets.log_end);
+            }
+        }
+    }
+
+    /// Finds the groups to report.
+    pub fn find_groups(&mut self, repairs: &Repairs, remote: &Remote<'_>, has_backup: bool) {
+        let extended: BTreeSet<_> =
+            self.tiered.iter().map(|((_, number), log)| (&*log.topic, *number)).collect();
+        let mut groups = BTreeSet::new();
+        for (group, topic, number) in repairs.committed.keys() {
+            if !has_backup || extended.contains(&(&**topic, *number)) {
+                groups.insert(&**group);
+            }
+        }
+        for (group, topics) in remote.state.groups.iter().filter(|_| has_backup) {
+            let is_further = |(topic, offsets): (&String, &BTreeMap<i32, (Offset, String)>)| {
+                offsets.iter().any(|(number, (offset, _))| {
+                    let key = (group.as_str().into(), topic.as_str().into(), *number);
+                    *offset > repairs.committed.get(&key).copied().unwrap_or(0)
+                })
+            };
+            groups.extend(topics.iter().any(is_further).then_some(group.as_str()));
+        }
+        self.groups = groups.into_iter().map(str::to_owned).collect();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use klamm_log::{Offsets, RemoteStart};
+
+    #[test]
+    fn the_bucket_replaces_only_a_log_that_it_continues_without_a_gap() {
+        let offsets = Offsets { log_start: 0, high_watermark: 18, log_end: 20, ..Offsets::default() };
+        let backup =
+            TierState { offsets, local_start: 10, epochs: vec![(0, 0), (3, 15)], ..TierState::default() };
+        let choice = |log_end, epochs: &[(LeaderEpoch, Offset)], gap: Option<std::ops::Range<Offset>>| {
+            let start = RemoteStart { log_end, epochs: epochs.to_vec(), ..RemoteStart::default() };
+            let (topic, missing) = ("t".into(), Vec::from_iter(gap));
+            let bucket = Tiered { topic, start, lost: Vec::new(), missing, oldest: None, is_confirmed: true };
+            let choice = choose(&backup, &bucket);
+            (choice, note(choice, &backup, &bucket).is_some())
+        };
+        assert_eq!(choice(30, &[(0, 0), (3, 15)], None), (Choice::Bucket, false));
+        assert_eq!(
+            choice(30, &[(0, 0), (3, 15), (4, 18)], None).0,
+            Choice::Bucket,
+            "an uncommitted tail is replaced"
+        );
+        assert_eq!(choice(30, &[(0, 0), (5_000, 12)], None), (Choice::Diverged, true));
+        assert_eq!(choice(10, &[(0, 0)], None), (Choice::Backup, false));
+        assert_eq!(choice(5, &[(0, 0)], None), (Choice::Backup, true), "offsets 5 to 9 are nowhere");
+        assert_eq!(choice(30, &[(0, 0), (3, 15)], Some(12..14)), (Choice::Damaged, true));
+        assert_eq!(choice(30, &[(0, 0), (3, 15)], Some(22..24)).0, Choice::Bucket);
+    }
+}

@@ -1,0 +1,238 @@
+//! Makes a store the first node of a new cluster.
+//!
+//! The node is the only replica with records. In a static quorum the other voters start empty, so the cluster has the id
+//! that they expect, and reassignments give them their replicas. A new metadata log with a distant epoch keeps it apart
+//! from any node of the lost cluster.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use uuid::Uuid;
+
+use crate::error::{BackupError, Result, at, failed};
+use crate::layout::{self, DYNAMIC_TLS, SINGLE_VOTER};
+use crate::repair::{Logs, PartitionKey, Repairs, Reset, logs_of};
+use klamm_base::error::StorageError;
+use klamm_base::process::private;
+use klamm_base::types::{NodeId, Offset, kafka_id, random_kafka_id};
+use klamm_config::cluster::Controllers;
+use klamm_config::meta_properties::{self, MetaProperties};
+use klamm_log::{LogManager, Reason};
+use klamm_metadata::image::UNASSIGNED;
+use klamm_metadata::recover::{Recovery, only_node, setting};
+use klamm_metadata::{ConfigResource, Image, TopicImage, snapshot};
+use klamm_quorum::offline::OfflineLog;
+use klamm_records::metadata_record::{PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
+use klamm_storage::{Durability, Key, Ops, Store};
+
+/// What the configuration of the restored node says about it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Member {
+    pub node_id: NodeId,
+    /// Voters of a static quorum; empty for a dynamic one.
+    pub voters: Vec<NodeId>,
+    /// Id that the other nodes expect, if any.
+    pub cluster_id: Option<String>,
+}
+
+/// The restored node and its cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct Identity {
+    pub node_id: NodeId,
+    pub cluster_id: String,
+    /// See [`Member::voters`].
+    pub voters: Vec<NodeId>,
+    pub is_configured: bool,
+}
+
+impl Identity {
+    /// Without a configuration, the node keeps the id of its store.
+    pub fn new(store: &MetaProperties, member: Option<&Member>) -> Self {
+        let cluster_id = member.and_then(|member| member.cluster_id.clone());
+        Self {
+            node_id: member.map_or(store.node_id, |member| member.node_id),
+            cluster_id: cluster_id.unwrap_or_else(|| kafka_id(random_id())),
+            voters: member.map(|member| member.voters.clone()).unwrap_or_default(),
+            is_configured: member.is_some(),
+        }
+    }
+}
+
+pub(crate) fn random_id() -> Uuid {
+    random_kafka_id(&mut rand::rng())
+}
+
+/// Refuses the first start of a node that was restored as the only voter, if it is configured as one of several. The others
+/// would found an empty cluster beside it.
+///
+/// # Errors
+/// The cause and the fix.
+pub fn check_first_start(data: &Path, controllers: &Controllers) -> std::result::Result<(), StorageError> {
+    let marker = data.join(SINGLE_VOTER);
+    if !marker.exists() {
+        return Ok(());
+    }
+    if matches!(controllers, Controllers::Fixed(voters) if voters.len() > 1) {
+        let problem = "was restored as a single node, but controller.quorum.voters names several. Remove the directory, and \
+                       run klamm restore again with this node's --config. Or remove that key, and let new nodes --join";
+        return Err(StorageError::Mismatch { directory: data.to_owned(), problem: problem.to_owned() });
+    }
+    fs::remove_file(&marker).map_err(|error| klamm_base::error::explain::unusable(&marker, &error))
+}
+
+pub(crate) fn apply(image: &mut Image, record: impl Into<Record>) -> Result<()> {
+    image
+        .apply(&record.into())
+        .map_err(|error| BackupError::Failed(format!("the metadata is invalid: {error}")))
+}
+
+/// Sets those of these broker keys for the whole cluster that it does not set yet, and returns them.
+pub(crate) fn add_defaults(
+    image: &mut Image,
+    defaults: &BTreeMap<String, String>,
+) -> Result<BTreeMap<String, String>> {
+    let (cluster, mut added) = (ConfigResource::cluster(), defaults.clone());
+    added.retain(|name, _| image.config(&cluster).is_none_or(|set| !set.contains_key(name)));
+    added.iter().try_for_each(|(name, value)| apply(image, setting(&cluster, name, Some(value))))?;
+    Ok(added)
+}
+
+/// Replaces the topic of the same name, if any, by a topic of `from` with its configuration, under this id.
+pub(crate) fn put_topic(image: &mut Image, from: &Image, topic: &TopicImage, topic_id: Uuid) -> Result<()> {
+    if let Some(topic_id) = image.topics.get(&topic.name).map(|old| old.id) {
+        apply(image, RemoveTopicRecord { topic_id, ..RemoveTopicRecord::default() })?;
+    }
+    apply(image, TopicRecord { name: topic.name.to_string(), topic_id, ..TopicRecord::default() })?;
+    topic
+        .partitions()
+        .try_for_each(|(number, partition)| apply(image, partition.to_record(topic_id, number)))?;
+    let resource = ConfigResource::topic(&*topic.name);
+    let mut values = from.config(&resource).into_iter().flat_map(|values| values.iter());
+    values.try_for_each(|(name, value)| apply(image, setting(&resource, name, Some(value))))
+}
+
+/// Lets a topic, if it exists, restart empty under another id.
+pub(crate) fn renew_topic(image: &mut Image, logs: &mut Logs, own: &LogManager, name: &str) -> Result<()> {
+    let before = image.clone();
+    let Some(topic) = before.topics.get(name) else { return Ok(()) };
+    logs.retain(|(id, _), _| *id != topic.id);
+    own.delete(topic.id, &own.partitions_of(topic.id), Reason::Unused)?;
+    put_topic(image, &before, topic, random_id())
+}
+
+/// Gives a store with the planned logs its identity, its repairs and its metadata, and closes it.
+pub(crate) fn found(store: Store, identity: &Identity, original: &Image, repairs: &Repairs) -> Result<()> {
+    let directory = store.directory().to_owned();
+    rename(store, identity)?;
+    let log = OfflineLog::open(&directory)?;
+    let mut image = original.clone();
+    // The registrations have epochs of the former metadata log.
+    (image.brokers, image.controllers) = Default::default();
+    let mut image = only_node(&image, log.local(), log.logs())?;
+    repairs.apply(&image, log.logs())?;
+    let is_broker = |id: &NodeId| original.brokers.contains_key(id) || !original.controllers.contains_key(id);
+    let brokers: Vec<_> =
+        identity.voters.iter().copied().filter(|id| *id == identity.node_id || is_broker(id)).collect();
+    if brokers.len() > 1 {
+        reassign(&mut image, original, &brokers)?;
+    }
+    let values = snapshot::values(&image).map_err(|problem| StorageError::Write(problem.to_string()))?;
+    let store = log.logs().store().clone();
+    log.start_over(identity.voters.is_empty(), rand::random(), values.into_iter())?;
+    if identity.voters.is_empty() {
+        private::replace_file(&directory.join(SINGLE_VOTER), b"").map_err(at(&directory))?;
+    }
+    Ok(store.close()?)
+}
+
+fn rename(store: Store, identity: &Identity) -> Result<()> {
+    let (directory, node_id) = (store.directory().to_owned(), identity.node_id);
+    if node_id != store.properties().node_id {
+        layout::remove(&directory.join(DYNAMIC_TLS)).map_err(at(&directory))?;
+    }
+    let properties = MetaProperties {
+        cluster_id: identity.cluster_id.clone(),
+        node_id,
+        directory_id: random_id(),
+        initial_controllers: None,
+        features: None,
+        users: Vec::new(),
+    };
+    let mut ops = Ops::new();
+    ops.put(&Key::MetaProperties, properties.render());
+    // The node has lost records, even if the operating system has kept running.
+    ops.delete(&Key::BootId);
+    store.commit_blocking(ops, Durability::Disk)?;
+    store.close()?;
+    let file = directory.join(meta_properties::FILE);
+    private::replace_file(&file, properties.render().as_bytes()).map_err(at(&file))
+}
+
+/// Begins to move each partition from its only replica to as many of these brokers as it had replicas.
+fn reassign(image: &mut Image, original: &Image, brokers: &[NodeId]) -> Result<()> {
+    let alone = image.clone();
+    let partitions = alone.topics.iter().flat_map(|topic| topic.partitions().map(move |one| (topic.id, one)));
+    for (turn, (topic_id, (number, partition))) in partitions.enumerate() {
+        let Some(before) = original.topics.by_id(topic_id).and_then(|topic| topic.partition(number)) else {
+            continue;
+        };
+        let mut wanted = before.replicas.clone();
+        wanted.retain(|id| !before.removing_replicas.contains(id));
+        let (target, local) = (target_replicas(&wanted, brokers, turn), partition.leader);
+        let removing = Vec::from_iter(Some(local).filter(|local| !target.contains(local)));
+        let replicas = [&target[..], &removing].concat();
+        let record = PartitionRecord {
+            directories: replicas.iter().map(|id| partition.directory(*id).unwrap_or(UNASSIGNED)).collect(),
+            adding_replicas: target.into_iter().filter(|id| *id != local).collect(),
+            removing_replicas: removing,
+            replicas,
+            ..partition.to_record(topic_id, number)
+        };
+        apply(image, record)?;
+    }
+    Ok(())
+}
+
+/// Keeps the replicas that are among the brokers, and replaces the others in turn.
+fn target_replicas(wanted: &[NodeId], brokers: &[NodeId], turn: usize) -> Vec<NodeId> {
+    let kept = wanted.iter().filter(|id| brokers.contains(id));
+    let in_turn = brokers.iter().cycle().skip(turn % brokers.len()).take(brokers.len());
+    kept.chain(in_turn.filter(|id| !wanted.contains(id))).take(wanted.len()).copied().collect()
+}
+
+/// Opens the result, and checks that its logs reach the planned ends and need no further repair.
+pub(crate) fn verify(directory: &Path, ends: &BTreeMap<PartitionKey, Offset>) -> Result<()> {
+    let opened = Recovery::examine(directory, &Controllers::ThisNode)?;
+    let (image, store) = (opened.original_image(), opened.logs().store().clone());
+    let logs = logs_of(image, opened.logs());
+    let is_short =
+        |(key, end): &(&PartitionKey, &Offset)| logs.get(key).is_none_or(|log| log.offsets().log_end < **end);
+    let problem = match ends.iter().find(is_short) {
+        Some(((topic, number), end)) => {
+            format!("partition {number} of topic {} ends before {end}.", kafka_id(*topic))
+        }
+        None => Repairs::plan(image, &logs, Reset::All)?.to_string(),
+    };
+    if !problem.is_empty() {
+        return failed(format!(
+            "the restored data fails verification, so check the disk and run it again: {problem}"
+        ));
+    }
+    drop((logs, opened));
+    Ok(store.close()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replicas_stay_on_their_brokers_or_are_spread_over_the_others() {
+        let target = |wanted: &[NodeId], turn| target_replicas(wanted, &[0, 1, 2], turn);
+        assert_eq!(target(&[2, 0, 1], 5), [2, 0, 1]);
+        assert_eq!([0, 1, 2].map(|turn| target(&[7], turn)), [[0], [1], [2]]);
+        assert_eq!(target(&[3, 1], 1), [1, 2]);
+        assert_eq!(target(&[5, 4, 3, 2, 1], 0), [2, 1, 0]);
+    }
+}

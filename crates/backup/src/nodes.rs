@@ -1,0 +1,105 @@
+//! Finds the brokers of a backup, and sends requests to them.
+
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+
+use crate::capture::Scope;
+use crate::wire::{Request, TAG};
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{NodeId, Offset};
+use klamm_client::admin::nodes::quorum;
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::{Failure, check};
+use klamm_protocol::messages::DescribeClusterRequest;
+
+/// Time in which a copied node has to reach the quorum's high watermark.
+const CURRENT_TIMEOUT: Duration = Duration::from_secs(15);
+const RETRY_BACKOFF: Duration = Duration::from_millis(200);
+
+/// Finds the live brokers, among which the `named` ones must be.
+pub(crate) async fn scope(
+    cluster: &Cluster,
+    mut named: Vec<NodeId>,
+    allows_incomplete: bool,
+) -> Result<Scope, Failure> {
+    let mut live: Vec<_> = cluster.describe(false).await?.brokers.iter().map(|one| one.broker_id.0).collect();
+    live.sort_unstable();
+    named.sort_unstable();
+    named.dedup();
+    if let Some(id) = named.iter().find(|id| !live.contains(id)) {
+        return Err(Failure::Failed(format!(
+            "broker {id} is not running. Start it, or copy the live brokers with --node {}. If they lack a partition, that \
+             needs --allow-incomplete",
+            klamm_command::join(&live, ",")
+        )));
+    }
+    // A request that it abandons would delay the later ones on the same connection.
+    let committed =
+        match check_current(&cluster.with_own_connections(), if named.is_empty() { &live } else { &named })
+            .await
+        {
+            Ok(offset) => Some(offset),
+            Err(_) if allows_incomplete => None,
+            Err(failure) => return Err(failure),
+        };
+    Ok(Scope { live, named, committed })
+}
+
+/// Waits until one of the nodes has all metadata that is committed now. One that is cut off believes that it is in sync.
+/// Returns the offset of the last record.
+async fn check_current(cluster: &Cluster, nodes: &[NodeId]) -> Result<Offset, Failure> {
+    let waiting = async {
+        let mut committed = None;
+        loop {
+            let (state, _) = quorum(cluster).await?;
+            committed = committed.or((state.high_watermark >= 0).then_some(state.high_watermark));
+            let replicas = state.current_voters.iter().chain(&state.observers);
+            let ends = replicas.filter(|one| nodes.contains(&one.replica_id.0)).map(|one| one.log_end_offset);
+            let end = ends.max();
+            if let Some(committed) = committed.filter(|committed| end >= Some(*committed)) {
+                return Ok::<_, Failure>(committed - 1);
+            }
+            tokio::time::sleep(RETRY_BACKOFF).await;
+        }
+    };
+    let cause = match tokio::time::timeout(CURRENT_TIMEOUT, waiting).await {
+        Ok(Ok(offset)) => return Ok(offset),
+        Ok(Err(failure)) => {
+            let is_denied = failure.code() == Some(ErrorCode::ClusterAuthorizationFailed);
+            if let Some(node) = nodes.first().filter(|_| is_denied) {
+                // The broker refuses this too, unless its ACLs are outdated, and names the missing permission.
+                cluster.describe(false).await?;
+                ask(cluster, *node, Request::Begin).await?;
+            }
+            failure.to_string().trim_end_matches('.').to_owned()
+        }
+        Err(_) => "they are cut off from it, or it has no leader".to_owned(),
+    };
+    Err(Failure::Failed(format!(
+        "the metadata quorum does not confirm that the brokers are up to date: {cause}.\nCheck klamm metadata-quorum \
+         describe --replication, or accept that records and topics may be missing with --allow-incomplete."
+    )))
+}
+
+/// Sends a request to a broker. A read is repeated while the connection fails, within the API timeout.
+pub(crate) async fn ask(cluster: &Cluster, node: NodeId, request: Request) -> Result<Bytes, Failure> {
+    let field = serde_json::to_vec(&request).map_err(|error| Failure::Failed(error.to_string()))?;
+    let asked = DescribeClusterRequest::default().with_unknown_tagged_field(TAG.into(), field.into());
+    let deadline = Instant::now() + cluster.config().api_timeout;
+    let may_repeat = || matches!(request, Request::Read { .. }) && Instant::now() < deadline;
+    let of_node = |failure: Failure| Failure::Failed(format!("node {node}: {failure}"));
+    let mut response = loop {
+        match cluster.ask_node(node, asked.clone()).await {
+            Err(failure) if failure.is_temporary() && may_repeat() => tokio::time::sleep(RETRY_BACKOFF).await,
+            response => break response.map_err(of_node)?,
+        }
+    };
+    check(response.error_code, response.error_message.as_deref()).map_err(of_node)?;
+    response.unknown_tagged_fields.remove(&TAG.into()).ok_or_else(|| {
+        Failure::Failed(format!(
+            "node {node} cannot make a backup: it is Apache Kafka or an older klamm. Upgrade it, or copy its topics with \
+             klamm dump"
+        ))
+    })
+}

@@ -1,0 +1,231 @@
+//! What a restore has brought back, what it has not, and how to start the cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write};
+use std::path::Path;
+
+use crate::extend::Extension;
+use crate::founding::Identity;
+use crate::manifest::Manifest;
+use crate::repair::{PartitionKey, Repairs};
+use crate::report::{self, Restored};
+use crate::retention;
+use crate::tiered::Tiered;
+use klamm_base::process::shell;
+use klamm_command::{join, print_padded};
+use klamm_metadata::Image;
+use klamm_remote::{DEFAULT_PARTITIONS, TOPIC as REMOTE_TOPIC};
+
+type Output<'a> = &'a mut (dyn Write + Send);
+
+const COLUMNS: [(&str, usize); 5] = [("TOPIC", 5), ("PARTITION", 9), ("START", 5), ("END", 3), ("LOST", 0)];
+pub(crate) const SKEW: &str = "Warning: the checkpoints of the nodes are not one point in time. A transaction that ended \
+                               while the backup began may be incomplete.";
+const UNEQUAL: &str = "Warning: the original nodes had different defaults for topics, which the manifest lists. Those of \
+                       the first one above apply.";
+const TIERED: &str = "Warning: the cluster uses tiered storage, which the backup does not contain. If the original cluster \
+                      is gone, restore with --remote too, which adds the newer records. Otherwise start the node with its \
+                      --remote: it reads there, but copies and deletes nothing until you delete the object klamm/owner.";
+const SECURED: &str = "Warning: the cluster has users or ACLs. Add its security options to the command below, or anybody \
+                       can connect, and the users of --user are removed.";
+
+/// What a restore takes from a backup.
+#[derive(Debug)]
+pub(crate) struct Backed {
+    pub manifest: Manifest,
+    pub partitions: Vec<Restored>,
+    /// Defaults for topics that the new cluster stores, because the original had them in its configuration.
+    pub defaults: BTreeMap<String, String>,
+}
+
+/// Result of a restore, or of its dry run.
+#[derive(Debug)]
+pub(crate) struct Outcome {
+    pub backed: Option<Backed>,
+    extension: Option<Extension>,
+    repairs: Repairs,
+    /// Partitions with records beyond their retention.
+    expired: Vec<String>,
+    warnings: Vec<&'static str>,
+    /// Number of partitions of the topic of tiered storage, unless it is the default.
+    remote_partitions: Option<i32>,
+    pub identity: Identity,
+    is_dry_run: bool,
+}
+
+/// Options of the restore that the start of the node repeats.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Start<'a> {
+    pub data: &'a Path,
+    pub remote: Option<&'a str>,
+    pub instance_credentials: bool,
+}
+
+impl Outcome {
+    pub fn new(
+        image: &Image,
+        backed: Option<Backed>,
+        extension: Option<Extension>,
+        repairs: Repairs,
+        expired: Vec<String>,
+        identity: Identity,
+        is_dry_run: bool,
+    ) -> Self {
+        let (manifest, remote) =
+            (backed.as_ref().map(|backed| &backed.manifest), image.topics.get(REMOTE_TOPIC));
+        let is_unequal =
+            |one: &Manifest| one.nodes.iter().any(|node| node.topic_defaults != one.nodes[0].topic_defaults);
+        let is_secured =
+            image.security.credentials().next().is_some() || image.security.acls_with_ids().next().is_some();
+        let warnings = [
+            (image.brokers.len() > 1 && manifest.is_some_and(|manifest| !manifest.is_consistent), SKEW),
+            (manifest.is_some_and(is_unequal), UNEQUAL),
+            (remote.is_some() && extension.is_none(), TIERED),
+            (is_secured && !identity.is_configured, SECURED),
+        ];
+        Self {
+            warnings: warnings.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect(),
+            remote_partitions: remote
+                .map(|topic| topic.partition_count())
+                .filter(|count| *count != DEFAULT_PARTITIONS),
+            backed,
+            extension,
+            repairs,
+            expired,
+            identity,
+            is_dry_run,
+        }
+    }
+
+    pub fn print(&self, output: Output<'_>, start: Start<'_>) -> io::Result<()> {
+        self.backed.iter().try_for_each(|backed| print_backup(output, backed))?;
+        self.extension
+            .iter()
+            .try_for_each(|extension| print_bucket(output, extension, self.backed.is_some()))?;
+        write!(output, "{}", self.repairs)?;
+        let options = retention::warn(output, &self.expired)?;
+        self.warnings.iter().try_for_each(|warning| writeln!(output, "{warning}"))?;
+        if self.is_dry_run {
+            return writeln!(output, "Dry run: nothing was changed.");
+        }
+        let Identity { node_id, cluster_id, voters, is_configured } = &self.identity;
+        let data = shell::word(&start.data.display().to_string());
+        if *is_configured {
+            let others = join(voters.iter().filter(|id| *id != node_id), ", ");
+            let added =
+                if options.is_empty() { String::new() } else { format!(" Add{options} on every node.") };
+            let then = if others.is_empty() {
+                String::new()
+            } else {
+                format!(
+                    " Only then start node(s) {others} with empty directories: they get their replicas from it."
+                )
+            };
+            return writeln!(
+                output,
+                "Restored as node {node_id} of the new cluster {cluster_id}, in {data}.\nStart it as usual.{then}{added} \
+                 Restart all clients."
+            );
+        }
+        let mut command = "klamm".to_owned();
+        if let Some(url) = start.remote {
+            command += &format!(" --remote {}", shell::word(url));
+            command += if start.instance_credentials {
+                " --override klamm.remote.instance.credentials=true"
+            } else {
+                ""
+            };
+            let key = "rlmm.config.remote.log.metadata.topic.num.partitions";
+            command.extend(self.remote_partitions.map(|count| format!(" --override {key}={count}")));
+        }
+        writeln!(
+            output,
+            "Restored as node {node_id} of the new single-node cluster {cluster_id}. Restart all clients after you start it:\n  \
+             {command} --data-dir {data}{options} --override node.id={node_id}"
+        )
+    }
+}
+
+fn print_backup(output: Output<'_>, Backed { manifest, partitions, defaults }: &Backed) -> io::Result<()> {
+    let Manifest { cluster_id, created, nodes, .. } = manifest;
+    let nodes = join(nodes.iter().map(|node| node.id), ", ");
+    writeln!(
+        output,
+        "Backup of cluster {cluster_id} at {created}, with node(s) {nodes}. All checksums match."
+    )?;
+    report::print(output, partitions)?;
+    if !defaults.is_empty() {
+        let pairs = join(defaults.iter().map(|(name, value)| format!("{name}={value}")), ", ");
+        writeln!(output, "The node's defaults for topics become dynamic defaults of the cluster: {pairs}.")?;
+    }
+    Ok(())
+}
+
+fn print_bucket(output: Output<'_>, extension: &Extension, has_backup: bool) -> io::Result<()> {
+    let Extension { taken_ms, tiered, notes, empty, unknown, groups } = extension;
+    let mut logs: Vec<_> = tiered.iter().collect();
+    logs.sort_by_key(|((_, number), log)| (&log.topic, *number));
+    if has_backup {
+        let count = logs.len();
+        writeln!(
+            output,
+            "Tiered storage has newer records of {count} more partition(s). Offsets, ACLs and users are the backup's."
+        )?;
+    } else {
+        let (taken, count) =
+            (jiff::Timestamp::from_second(taken_ms / 1_000).unwrap_or_default(), groups.len());
+        writeln!(
+            output,
+            "Configurations, ACLs, users, schemas and the offsets of {count} group(s) are as of {taken}."
+        )?;
+    }
+    let row = |((_, number), Tiered { topic, start, lost, .. }): (&PartitionKey, &Tiered)| {
+        let lost = if lost.is_empty() { "none known".to_owned() } else { lost.join(", ") };
+        vec![
+            topic.to_string(),
+            number.to_string(),
+            start.log_start.to_string(),
+            start.log_end.to_string(),
+            lost,
+        ]
+    };
+    if !logs.is_empty() {
+        print_padded(output, &COLUMNS, &logs.iter().copied().map(row).collect::<Vec<_>>())?;
+    }
+    notes.iter().try_for_each(|note| writeln!(output, "Warning: {note}."))?;
+    let unconfirmed = logs.iter().filter(|(_, log)| !log.is_confirmed);
+    let has_transactions = |log: &&Tiered| {
+        log.start.producers.iter().any(|one| one.coordinator_epoch >= 0 || one.transaction_start.is_some())
+    };
+    let transactional = tiered.values().filter(|_| has_backup).filter(has_transactions).map(|log| &log.topic);
+    let of_groups = if has_backup {
+        "These groups resume at their offsets of the backup, and process the later records again"
+    } else {
+        "Warning: records after the last copied segments are lost, so these groups may resume after input whose output is \
+         lost. To recompute it, rewind them with klamm consumer-groups --reset-offsets before they start"
+    };
+    let lists = [
+        (
+            "Warning: the snapshot does not confirm the last segment of these partitions: their leader was offline, its \
+             clock was behind, or a node was started from an older copy of its directory. After the latter, an earlier \
+             restore or an unclean election, check their last records",
+            join(unconfirmed.map(|((_, number), log)| format!("{}-{number}", log.topic)), ", "),
+        ),
+        ("These topics are not tiered, and restart empty", join(empty, ", ")),
+        (
+            "Warning: the bucket has segments of partitions that were deleted, or not yet tiered at the time of the \
+             snapshot. They are neither restored nor deleted",
+            join(unknown, ", "),
+        ),
+        (of_groups, join(groups.iter().map(|group| group.escape_debug()), ", ")),
+        (
+            "Warning: transactions after the backup may be partial, and an exactly-once job writes them again. To avoid \
+             both, restore again with --keep-topic for its output among these topics",
+            join(BTreeSet::from_iter(transactional), ","),
+        ),
+    ];
+    lists
+        .iter()
+        .filter(|(_, names)| !names.is_empty())
+        .try_for_each(|(text, names)| writeln!(output, "{text}: {names}."))
+}

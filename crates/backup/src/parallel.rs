@@ -1,0 +1,34 @@
+//! Blocking work on several threads.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
+use parking_lot::Mutex;
+
+use crate::error::{BackupError, Result};
+
+/// Files of a node that are transferred and hashed at the same time.
+pub(crate) const TRANSFERS: usize = 4;
+
+/// Works on the items with this many threads, and returns the results in their order. After an error no further item
+/// begins. Fails with the first error that is not an interruption, if there is one.
+pub(crate) fn map<I: Send, T: Send>(
+    items: Vec<I>,
+    threads: usize,
+    work: impl Fn(I) -> Result<T> + Sync,
+) -> Result<Vec<T>> {
+    let (threads, has_failed) = (threads.min(items.len()), AtomicBool::new(false));
+    let (queue, results) = (Mutex::new(items.into_iter().enumerate()), Mutex::new(Vec::new()));
+    let next = || queue.lock().next().filter(|_| !has_failed.load(Ordering::Relaxed));
+    let worker = || {
+        while let Some((index, item)) = next() {
+            let result = work(item);
+            has_failed.fetch_or(result.is_err(), Ordering::Relaxed);
+            results.lock().push((index, result));
+        }
+    };
+    thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(worker))));
+    let mut results = results.into_inner();
+    results.sort_by_key(|(index, result)| (matches!(result, Err(BackupError::Interrupted)), *index));
+    results.into_iter().map(|(_, result)| result).collect()
+}

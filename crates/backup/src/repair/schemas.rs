@@ -1,0 +1,64 @@
+//! Adds newer schemas to `_schemas`, and reserves the ids that the lost cluster may have given to others.
+
+use std::collections::HashSet;
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use super::{Entry, Logs, Repairs, replay};
+use klamm_base::error::StorageError;
+use klamm_base::types::TimestampMs;
+use klamm_log::LogManager;
+use klamm_metadata::Image;
+use klamm_protocol::batch::RecordView;
+use klamm_registry::{TOPIC, UsedIds};
+
+/// Number of ids to skip after the highest known one.
+const IDS_SKIPPED: i32 = 100_000;
+/// New ids are also above the seconds since then, 2026-01-01, so that two restores of one backup give different ones.
+const FIRST_SECOND: i64 = 1_767_225_600;
+
+impl Repairs {
+    /// Adds those of the `newer` records whose keys the log lacks. Creates a missing log in `own`.
+    pub(crate) fn add_schemas(
+        &mut self,
+        image: &Image,
+        logs: &mut Logs,
+        own: &LogManager,
+        newer: &[RecordView],
+        now_ms: TimestampMs,
+    ) -> Result<(), StorageError> {
+        // The registry does not use a topic with more partitions.
+        let Some(topic) = image.topics.get(TOPIC).filter(|topic| topic.partition_count() == 1) else {
+            return Ok(());
+        };
+        let log = match logs.get(&(topic.id, 0)) {
+            Some(log) => Arc::clone(log),
+            None => own.create(TOPIC, topic.id, 0, Arc::default())?,
+        };
+        let (mut keys, mut used) = (HashSet::new(), UsedIds::default());
+        replay(&log, |entry| {
+            if let Entry::Record { key, value, .. } = entry {
+                used.add(&key, value.as_deref());
+                // A copy, as a slice would keep the whole log in memory.
+                keys.insert(key.to_vec());
+            }
+            Ok::<_, Infallible>(())
+        })?;
+        logs.insert((topic.id, 0), log);
+        let records = self.records.entry((topic.id, 0)).or_default();
+        for (key, value) in
+            newer.iter().filter_map(|record| Some((record.key.clone()?, record.value.clone())))
+        {
+            used.add(&key, value.as_deref());
+            if !keys.contains(&*key) {
+                records.push((key, value));
+            }
+        }
+        let least = i32::try_from((now_ms / 1_000 - FIRST_SECOND).max(0)).unwrap_or(i32::MAX / 2);
+        let (id, reservations) = used.reserve(IDS_SKIPPED, least);
+        records
+            .extend(reservations.into_iter().map(|record| (record.key.into(), record.value.map(Into::into))));
+        self.schema_id = Some(id);
+        Ok(())
+    }
+}

@@ -1,0 +1,212 @@
+//! The location of a cluster's backups: a directory, or a prefix in an object store. Its calls block.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use bytes::Bytes;
+use indicatif::HumanBytes;
+use tokio::runtime::Handle;
+
+use crate::error::{BackupError, Result, damaged, failed};
+use crate::manifest::{self, Entry, Manifest};
+use klamm_base::clock::Clock;
+use klamm_base::process::local_path;
+use klamm_remote::RemoteError;
+use klamm_remote::bucket::{Bucket, Location, process_variables};
+
+/// Directory with a manifest for each backup, which is named after its id.
+pub(crate) const MANIFESTS: &str = "manifests";
+/// The manifest of format 1. In format 2 it is a copy of the newest, for scripts and for the message of earlier releases.
+pub(crate) const NEWEST: &str = "manifest.json";
+/// Files that an unfinished run has uploaded.
+pub(crate) const UNFINISHED: &str = "backup.unfinished";
+
+pub(crate) struct Repository {
+    location: Location,
+    /// Opened on first use, as a directory may be missing.
+    bucket: OnceLock<Bucket>,
+    pub directory: Option<PathBuf>,
+    /// For messages.
+    pub shown: String,
+    pub runtime: Handle,
+}
+
+/// Opens an object store for a command.
+pub(crate) fn open_bucket(location: &Location) -> Result<Bucket> {
+    let opened =
+        Bucket::open_existing(&location.clone().for_command(), &process_variables(), Clock::system());
+    opened.map_err(|error| {
+        BackupError::Failed(
+            error.0.replace("klamm.remote.instance.credentials=true", "--instance-credentials"),
+        )
+    })
+}
+
+pub(crate) fn manifest_name(id: &str) -> String {
+    format!("{MANIFESTS}/{id}.json")
+}
+
+impl Repository {
+    pub fn in_directory(path: &Path, runtime: Handle) -> Self {
+        let (location, shown) = (Location::of_directory(path), path.display().to_string());
+        Self { location, bucket: OnceLock::new(), directory: Some(path.to_owned()), shown, runtime }
+    }
+
+    /// Takes a path or a URL. It sends no request, but checks the settings of an object store.
+    pub fn at(given: &Path, allows_instance_credentials: bool, runtime: Handle) -> Result<Self> {
+        let (text, is_path) = (given.to_string_lossy(), local_path::check("the backup", given).is_ok());
+        if let Some(path) = text.strip_prefix("file:///").map(|path| Path::new("/").join(path)) {
+            return Ok(Self::in_directory(&path, runtime));
+        } else if is_path {
+            return Ok(Self::in_directory(given, runtime));
+        }
+        let location = Location::parse(&text).or_else(|error| failed(format!("the backup: {error}")))?;
+        let location = location.with_instance_credentials(allows_instance_credentials);
+        let (bucket, shown) = (open_bucket(&location)?, text.trim_end_matches('/').to_owned());
+        Ok(Self { location, bucket: bucket.into(), directory: None, shown, runtime })
+    }
+
+    /// Like [`Self::at`]. Earlier releases took a URL for a directory, which is read if the object store has no backup.
+    pub fn for_reading(given: &Path, allows_instance_credentials: bool, runtime: Handle) -> Result<Self> {
+        let found = Self::at(given, allows_instance_credentials, runtime.clone());
+        let is_absent = |found: &Self| found.get(NEWEST).is_ok_and(|manifest| manifest.is_none());
+        if given.join(NEWEST).exists() && found.as_ref().ok().is_none_or(is_absent) {
+            return Ok(Self::in_directory(given, runtime));
+        }
+        found
+    }
+
+    pub fn bucket(&self) -> Result<&Bucket> {
+        if let Some(bucket) = self.bucket.get() {
+            return Ok(bucket);
+        }
+        let opened = open_bucket(&self.location)?;
+        Ok(self.bucket.get_or_init(|| opened))
+    }
+
+    fn is_missing(&self) -> bool {
+        self.directory.as_ref().is_some_and(|path| path.try_exists().is_ok_and(|exists| !exists))
+    }
+
+    /// Names an object in a message.
+    pub fn show(&self, name: &str) -> String {
+        format!("{}/{name}", self.shown.trim_end_matches('/'))
+    }
+
+    pub fn get(&self, name: &str) -> Result<Option<Bytes>> {
+        if self.is_missing() {
+            return Ok(None);
+        }
+        Ok(RemoteError::optional(self.runtime.block_on(self.bucket()?.get(name)))?)
+    }
+
+    pub fn put(&self, name: &str, content: Bytes) -> Result<()> {
+        Ok(self.runtime.block_on(self.bucket()?.put_whole(name, content))?)
+    }
+
+    pub fn delete(&self, name: &str) -> Result<()> {
+        Ok(self.runtime.block_on(self.bucket()?.delete(name))?)
+    }
+
+    /// Returns the names and sizes of the objects in a directory.
+    pub fn list(&self, directory: &str) -> Result<BTreeMap<String, u64>> {
+        if self.is_missing() {
+            return Ok(BTreeMap::new());
+        }
+        Ok(self.runtime.block_on(self.bucket()?.list(directory))?)
+    }
+
+    /// Returns the ids of the backups of format 2, the oldest first.
+    pub fn ids(&self) -> Result<Vec<String>> {
+        let names = self.list(MANIFESTS)?;
+        let id = |name: &String| {
+            let id = manifest::id_at(manifest::second_of(name.rsplit('/').next()?)?);
+            (manifest_name(&id) == *name).then_some(id)
+        };
+        Ok(names.keys().filter_map(id).collect())
+    }
+
+    fn read(&self, name: &str) -> Result<Option<Manifest>> {
+        self.get(name)?.map(|text| Manifest::parse(&self.show(name), &text)).transpose()
+    }
+
+    pub fn manifest(&self, id: &str) -> Result<Manifest> {
+        let name = manifest_name(id);
+        self.read(&name)?.ok_or_else(|| damaged(&self.show(&name), "is missing"))
+    }
+
+    /// Returns the backup of an earlier release, or one that is all that is left of a series.
+    pub fn only_manifest(&self) -> Result<Option<Manifest>> {
+        self.read(NEWEST)
+    }
+
+    /// Returns the backup with this id, or else the newest complete one, or else the newest.
+    pub fn choose(&self, id: Option<&str>) -> Result<Manifest> {
+        let (ids, shown) = (self.ids()?, &self.shown);
+        match id {
+            Some(id) if ids.iter().any(|known| known == id) => return self.manifest(id),
+            Some(id) => {
+                return failed(format!("{shown} has no backup {id:?}: klamm backup --list prints the ids"));
+            }
+            None => {}
+        }
+        let mut newest = None;
+        for id in ids.iter().rev() {
+            let manifest = self.manifest(id)?;
+            if !manifest.is_incomplete {
+                return Ok(manifest);
+            }
+            newest.get_or_insert(manifest);
+        }
+        match newest {
+            Some(manifest) => Ok(manifest),
+            None => self.only_manifest()?.ok_or_else(|| self.empty()),
+        }
+    }
+
+    fn empty(&self) -> BackupError {
+        let shown = &self.shown;
+        BackupError::Failed(match self.get(UNFINISHED) {
+            Ok(Some(_)) => format!("the backup in {shown} is unfinished: run klamm backup again"),
+            Ok(None) | Err(_) => format!(
+                "{shown} has no {NEWEST}: name a location that klamm backup wrote, or use klamm restore --remote for \
+                 tiered storage"
+            ),
+        })
+    }
+
+    /// Checks that all files of a backup exist, with their sizes.
+    pub fn check_files(&self, manifest: &Manifest) -> Result<()> {
+        let directories: BTreeSet<_> =
+            manifest.files().filter_map(|file| file.object.split('/').next()).collect();
+        let mut sizes = BTreeMap::new();
+        for directory in directories {
+            sizes.append(&mut self.list(directory)?);
+        }
+        manifest.files().try_for_each(|Entry { object, bytes, .. }| match sizes.get(object) {
+            Some(found) if found == bytes => Ok(()),
+            Some(found) => Err(damaged(&self.show(object), &format!("has {found} bytes instead of {bytes}"))),
+            None => Err(damaged(&self.show(object), "is missing")),
+        })
+    }
+
+    /// Describes each backup: its id, time, state, nodes and size.
+    pub fn describe(&self) -> Result<Vec<Vec<String>>> {
+        let row = |id: &str, manifest: Result<Manifest>| match manifest {
+            Ok(manifest) => {
+                let state = if manifest.is_incomplete { "INCOMPLETE" } else { "complete" };
+                let nodes = klamm_command::join(manifest.nodes.iter().map(|node| node.id), ",");
+                let size = HumanBytes(manifest.bytes()).to_string();
+                Ok(vec![id.to_owned(), manifest.created, state.to_owned(), nodes, size])
+            }
+            Err(BackupError::Failed(_)) => Ok([id, "-", "DAMAGED", "-", "-"].map(str::to_owned).to_vec()),
+            Err(error) => Err(error),
+        };
+        let ids = self.ids()?;
+        if ids.is_empty() {
+            return Ok(vec![row("-", Ok(self.choose(None)?))?]);
+        }
+        ids.iter().map(|id| row(id, self.manifest(id))).collect()
+    }
+}

@@ -1,0 +1,234 @@
+//! Adds a backup to a repository, and deletes old ones.
+//!
+//! The run that wrote [`WRITER`] last owns the repository, so a killed one blocks nothing. A run writes it before it looks
+//! for files to reuse, and reads it after it has deleted manifests and before it deletes their files. So no run deletes a
+//! file that another one relies on. That needs read-after-write consistency, which S3, Azure and Google document.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use crate::error::{BackupError, Result, at, failed};
+use crate::manifest::{self, Entry, FILES, FORMAT, Manifest};
+use crate::repository::{MANIFESTS, NEWEST, Repository, UNFINISHED, manifest_name};
+use crate::{layout, parallel, target};
+use klamm_base::process::private;
+use klamm_base::types::NodeId;
+
+/// Object with the name of the latest run.
+const WRITER: &str = "writer";
+/// Least time between two writes of the progress. A kill loses the uploads since the last.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Files in the repository by their origin and path.
+#[derive(Default)]
+struct Known(HashMap<(String, String), Entry>);
+
+impl Known {
+    fn add(&mut self, entry: Entry) {
+        if let Some(origin) = entry.origin.clone() {
+            self.0.insert((origin, entry.path.clone()), entry);
+        }
+    }
+
+    fn get(&self, origin: Option<&String>, path: &str, bytes: u64) -> Option<&Entry> {
+        self.0.get(&(origin?.clone(), path.to_owned())).filter(|entry| entry.bytes == bytes)
+    }
+}
+
+/// What a repository has before a run.
+#[derive(Default)]
+pub(crate) struct Contents {
+    /// Of the newest backup: its nodes, its identities and its files.
+    pub nodes: BTreeSet<NodeId>,
+    identities: BTreeSet<String>,
+    published: Known,
+    /// Files of interrupted runs.
+    uploaded: Known,
+}
+
+impl Contents {
+    /// Refuses a location with other data. Changes nothing.
+    pub fn read(repository: &Repository) -> Result<Self> {
+        let ids = repository.ids()?;
+        if ids.is_empty() && repository.only_manifest()?.is_some_and(|manifest| manifest.format < FORMAT) {
+            return failed(format!(
+                "{} holds a complete backup of an earlier release, which cannot be extended: choose another location",
+                repository.shown
+            ));
+        }
+        leftovers(repository)?;
+        let (mut contents, sizes) = (Self::default(), repository.list(FILES)?);
+        let exists = |entry: &Entry| {
+            manifest::is_object(&entry.object) && sizes.get(&entry.object) == Some(&entry.bytes)
+        };
+        if let Some(id) = ids.last() {
+            let Manifest { nodes, identities, .. } = repository.manifest(id)?;
+            contents.identities = identities;
+            contents.nodes = nodes.iter().map(|node| node.id).collect();
+            nodes
+                .into_iter()
+                .flat_map(|node| node.files)
+                .filter(exists)
+                .for_each(|one| contents.published.add(one));
+        }
+        // An earlier release left it empty.
+        let progress =
+            repository.get(UNFINISHED)?.and_then(|text| serde_json::from_slice::<Vec<Entry>>(&text).ok());
+        progress.into_iter().flatten().filter(exists).for_each(|one| contents.uploaded.add(one));
+        Ok(contents)
+    }
+
+    /// Refuses another cluster. Its backups would pass for the newest, and pruning would delete the real ones.
+    pub fn check_cluster(&self, repository: &Repository, identities: &BTreeSet<String>) -> Result<()> {
+        if self.identities.is_empty() || identities.is_empty() || !self.identities.is_disjoint(identities) {
+            return Ok(());
+        }
+        failed(format!(
+            "{} has the backups of another cluster: this one shares no topic and no disk with it. If this cluster has \
+             lost its data, restore it with klamm restore. Otherwise choose another location",
+            repository.shown
+        ))
+    }
+
+    /// True if the newest backup has a file.
+    pub fn is_published(&self, origin: Option<&String>, path: &str, bytes: u64) -> bool {
+        self.published.get(origin, path, bytes).is_some()
+    }
+
+    /// Returns the copy of a file, if the repository has one.
+    pub fn copy_of(&self, origin: Option<&String>, path: &str, bytes: u64) -> Option<&Entry> {
+        self.published.get(origin, path, bytes).or_else(|| self.uploaded.get(origin, path, bytes))
+    }
+}
+
+/// Returns what an interrupted run of an earlier release has left in a directory, and refuses one with other files.
+fn leftovers(repository: &Repository) -> Result<Vec<std::path::PathBuf>> {
+    match &repository.directory {
+        Some(directory) if ![WRITER, MANIFESTS].iter().any(|name| directory.join(name).exists()) => {
+            target::leftovers(directory, UNFINISHED, |name| manifest::node_of(name).is_some())
+        }
+        Some(_) | None => Ok(Vec::new()),
+    }
+}
+
+/// A run that owns a repository.
+pub(crate) struct Run<'a> {
+    pub repository: &'a Repository,
+    pub contents: Contents,
+    /// Id of its backup.
+    pub id: String,
+    /// The id with a random suffix.
+    name: String,
+    /// Files that the next run can reuse, and when they were saved.
+    progress: Mutex<(Vec<Entry>, Instant)>,
+}
+
+impl<'a> Run<'a> {
+    /// Takes the repository over from any other run. `second` is the time of the checkpoints.
+    pub fn begin(repository: &'a Repository, second: i64) -> Result<Self> {
+        leftovers(repository)?.iter().try_for_each(|path| layout::remove(path).map_err(at(path)))?;
+        if let Some(directory) = &repository.directory {
+            // The object store's files have the usual mode.
+            for path in [directory.clone(), directory.join(MANIFESTS), directory.join(FILES)] {
+                private::create_directory(&path).map_err(at(&path))?;
+            }
+            target::sync(directory)?;
+        }
+        // Ids must ascend even if the clock does not.
+        let writer = repository.get(WRITER)?.map(|text| String::from_utf8_lossy(&text).into_owned());
+        let used =
+            writer.into_iter().chain(repository.ids()?.pop()).filter_map(|name| manifest::second_of(&name));
+        let id = manifest::id_at(used.map(|used| used + 1).fold(second, i64::max));
+        let name = format!("{id}-{:08x}", rand::random::<u32>());
+        repository.put(WRITER, name.clone().into())?;
+        let contents = Contents::read(repository)?;
+        let progress = Mutex::new((contents.uploaded.0.values().cloned().collect(), Instant::now()));
+        let run = Self { repository, contents, id, name, progress };
+        run.save_progress()?;
+        Ok(run)
+    }
+
+    /// Returns an unused name for the copy of a node's file.
+    pub fn object_name(&self, node: NodeId, path: &str) -> String {
+        format!("{FILES}/{}-{node}-{}", self.name, path.rsplit('/').next().unwrap_or(path))
+    }
+
+    fn check_owner(&self) -> Result<()> {
+        if self.repository.get(WRITER)?.is_some_and(|name| name == self.name) {
+            return Ok(());
+        }
+        failed(format!(
+            "a later klamm backup has taken over {}, and continues this one",
+            self.repository.shown
+        ))
+    }
+
+    /// Notes an uploaded file.
+    pub fn add(&self, entry: &Entry) -> Result<()> {
+        let mut progress = self.progress.lock();
+        progress.0.push(entry.clone());
+        // A longer list is saved less often, so that the cost stays linear.
+        let interval = PROGRESS_INTERVAL.max(Duration::from_millis(progress.0.len() as u64));
+        if progress.1.elapsed() < interval {
+            return Ok(());
+        }
+        progress.1 = Instant::now();
+        drop(progress);
+        self.save_progress()
+    }
+
+    pub fn save_progress(&self) -> Result<()> {
+        self.check_owner()?;
+        let text = json(&self.progress.lock().0)?;
+        self.repository.put(UNFINISHED, text)
+    }
+
+    /// Writes the manifest, with which the backup exists.
+    pub fn publish(&self, manifest: &Manifest) -> Result<()> {
+        let (name, text) = (manifest_name(&self.id), json(manifest)?);
+        self.repository.check_files(manifest)?;
+        self.check_owner()?;
+        self.repository.put(&name, text.clone())?;
+        if let Err(error) = self.check_owner() {
+            // The later run may not have seen the manifest when it deleted files.
+            self.repository.delete(&name)?;
+            return Err(error);
+        }
+        self.repository.put(NEWEST, text)
+    }
+
+    /// Deletes all but the newest `keep` backups and the newest complete one, and then all files without a backup. Returns
+    /// the number of deleted backups.
+    pub fn prune(&self, keep: Option<usize>) -> Result<usize> {
+        let repository = self.repository;
+        let files = repository.runtime.block_on(repository.bucket()?.list_written(FILES))?;
+        let (mut used, mut expired, mut has_complete) = (HashSet::new(), Vec::new(), false);
+        for (rank, id) in repository.ids()?.into_iter().rev().enumerate() {
+            let is_recent = keep.is_none_or(|keep| rank < keep);
+            let manifest = (is_recent || !has_complete).then(|| repository.manifest(&id)).transpose()?;
+            match manifest.filter(|manifest| is_recent || !manifest.is_incomplete) {
+                Some(manifest) => {
+                    has_complete |= !manifest.is_incomplete;
+                    used.extend(
+                        manifest.nodes.into_iter().flat_map(|node| node.files).map(|file| file.object),
+                    );
+                }
+                None => expired.push(id),
+            }
+        }
+        self.check_owner()?;
+        expired.iter().rev().try_for_each(|id| repository.delete(&manifest_name(id)))?;
+        repository.delete(UNFINISHED)?;
+        self.check_owner()?;
+        let unused = files.into_keys().filter(|name| manifest::is_object(name) && !used.contains(name));
+        parallel::map(unused.collect(), parallel::TRANSFERS, |name| repository.delete(&name))?;
+        Ok(expired.len())
+    }
+}
+
+fn json(value: &impl serde::Serialize) -> Result<Bytes> {
+    serde_json::to_vec_pretty(value).map(Bytes::from).map_err(|error| BackupError::Failed(error.to_string()))
+}

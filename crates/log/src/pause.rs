@@ -1,0 +1,53 @@
+//! Pauses of the acknowledgements of writes. Appends, replication and the metadata log continue meanwhile.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use tokio::sync::Notify;
+
+use super::manager::LogManager;
+
+#[derive(Default)]
+pub(crate) struct Gate {
+    pauses: AtomicUsize,
+    opened: Notify,
+}
+
+impl Gate {
+    /// Waits until there is no pause.
+    pub async fn pass(&self) {
+        if self.pauses.load(Ordering::SeqCst) > 0 {
+            // Boxed, as every append has this future.
+            Box::pin(self.wait()).await;
+        }
+    }
+
+    async fn wait(&self) {
+        loop {
+            let opened = self.opened.notified();
+            if self.pauses.load(Ordering::SeqCst) == 0 {
+                return;
+            }
+            opened.await;
+        }
+    }
+}
+
+/// Ends a pause when it is dropped.
+pub struct Pause(Arc<Gate>);
+
+impl Drop for Pause {
+    fn drop(&mut self) {
+        self.0.pauses.fetch_sub(1, Ordering::SeqCst);
+        self.0.opened.notify_waiters();
+    }
+}
+
+impl LogManager {
+    /// Keeps [`stored`](super::PendingAppend::stored) and [`committed`](super::PendingAppend::committed) from returning.
+    pub fn pause_acknowledgements(&self) -> Pause {
+        let gate = Arc::clone(&self.shared().gate);
+        gate.pauses.fetch_add(1, Ordering::SeqCst);
+        Pause(gate)
+    }
+}

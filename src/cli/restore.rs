@@ -1,0 +1,85 @@
+//! `klamm restore`: reads the configuration of the node that is restored, as its start will.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use super::{Invocation, Settings};
+use klamm_backup::{Member, RestoreSources};
+use klamm_client::failure::Failure;
+use klamm_command::{Output, Run, Subcommand};
+use klamm_config::cluster::Controllers;
+
+const NAME: &str = "restore";
+pub(super) static COMMANDS: [Subcommand; 1] = [Subcommand::of::<Restore>(NAME)];
+
+/// Create a data directory from a backup, from tiered storage, or from both
+///
+/// Verifies the backup, and restores it as the first node of a new cluster. With the node's configuration, the other
+/// nodes of a static quorum then start with empty directories. It never overwrites data, and is safe to interrupt and to
+/// run again.
+#[derive(Debug, clap::Parser)]
+#[command(name = NAME, bin_name = "klamm restore")]
+struct Restore {
+    #[command(flatten)]
+    sources: RestoreSources,
+    /// Empty or missing directory for the node's data [default: that of the configuration]
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// The node's server.properties, for its id, its directory and its quorum (variable: KLAMM_CONFIG)
+    #[arg(short, long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Set a key of the node's configuration; repeatable
+    #[arg(long = "override", value_name = "KEY=VALUE")]
+    overrides: Vec<String>,
+}
+
+impl Restore {
+    /// Returns `None` if neither the options nor the variables configure a node.
+    fn settings(&self) -> Result<Option<Settings>, Failure> {
+        let configures = |(name, value): (OsString, OsString)| {
+            !value.is_empty()
+                && (name == "KLAMM_CONFIG" || name.to_string_lossy().ends_with("CONTROLLER_QUORUM_VOTERS"))
+        };
+        if self.config.is_none() && self.overrides.is_empty() && !std::env::vars_os().any(configures) {
+            return Ok(None);
+        }
+        let invocation = Invocation::parse(&["klamm".into()], std::env::vars_os());
+        let Invocation { mut options, environment, .. } =
+            invocation.map_err(|error| Failure::Failed(error.to_string()))?;
+        (options.data_dir, options.config) = (self.data_dir.clone(), self.config.clone());
+        options.overrides.clone_from(&self.overrides);
+        Ok(Some(options.with_environment(&environment)?.settings(&environment)?))
+    }
+}
+
+fn member(settings: &Settings) -> Result<Member, Failure> {
+    let roles = settings.broker.roles();
+    if !roles.broker || !roles.controller || settings.ephemeral {
+        return Err(Failure::Failed(
+            "the restored node must be broker and controller, and keep its data. For dedicated controllers, restore without \
+             a configuration, let the other nodes --join, and remove the restored one with klamm decommission"
+                .to_owned(),
+        ));
+    }
+    let voters = match &settings.controllers {
+        Controllers::Fixed(voters) => voters.iter().map(|voter| voter.id).collect(),
+        Controllers::ThisNode | Controllers::Formatted(_) | Controllers::Bootstrap(_) => Vec::new(),
+    };
+    let cluster_id = settings.cluster_id.clone().or_else(|| settings.controllers.cluster_id());
+    Ok(Member { node_id: settings.broker.node_id, voters, cluster_id })
+}
+
+impl Run for Restore {
+    async fn run(self, output: Output<'_>) -> Result<(), Failure> {
+        let (data, member) = match (self.settings()?, self.data_dir) {
+            (Some(settings), _) => (settings.data_dir.clone(), Some(member(&settings)?)),
+            (None, Some(data)) => (data, None),
+            (None, None) => {
+                return Err(Failure::Usage(
+                    "name the directory with --data-dir, or the node's --config".to_owned(),
+                ));
+            }
+        };
+        self.sources.restore(data, member, output).await
+    }
+}
