@@ -1,7 +1,10 @@
 //! The versions of a topic's value schema, as one type.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
+
+use serde::Deserialize;
 
 use super::{ByWriter, Client, Error, Format, Schema, SchemaId, Writer};
 use klamm_registry::Part;
@@ -31,6 +34,24 @@ struct Version {
     format: Format,
     text: String,
     shape: Shape,
+}
+
+/// The versions that a writer's type may have become.
+struct Lineage {
+    /// For each subject that applies, the type from the writer's version on. The longest comes first.
+    histories: Vec<Vec<Shape>>,
+    /// True if no subject has the writer's version, which may then be newer than all of them.
+    may_be_older: bool,
+}
+
+fn shapes(versions: &[Version], format: Format) -> Vec<Shape> {
+    versions.iter().filter(|version| version.format == format).map(|version| version.shape.clone()).collect()
+}
+
+/// The type from the writer's version on, if it is among these.
+fn later(versions: &[Version], writer: &Schema) -> Option<Vec<Shape>> {
+    let start = versions.iter().position(|version| version.text == writer.definition.text)?;
+    Some(shapes(&versions[start..], writer.format()))
 }
 
 /// A topic need not have a subject, and records whose schema cannot be had are reported when they are decoded.
@@ -69,6 +90,11 @@ impl History {
         self.evolutions.values()
     }
 
+    /// Names whose meaning still depends on the version, among the writers so far.
+    pub fn differing(&self) -> BTreeSet<String> {
+        self.evolutions().iter().flat_map(|evolution| &evolution.differing).cloned().collect()
+    }
+
     /// The latest version of the topic's own subject.
     ///
     /// # Errors
@@ -81,7 +107,7 @@ impl History {
     }
 
     async fn resolve(&mut self, id: SchemaId, writer: &Writer<'_>) -> Result<Evolution, Error> {
-        let later = self.later(id, writer).await?;
+        let Lineage { histories, may_be_older } = self.lineage(id, writer).await?;
         let written = writer.schema.shape(writer.name()).unwrap_or_default();
         let mut differing = BTreeSet::new();
         let mut step = |old: &Shape, new: &Shape, reading| {
@@ -89,8 +115,21 @@ impl History {
             differing.append(&mut evolution.differing);
             evolution
         };
-        let newest = later.into_iter().reduce(|old, new| step(&old, &new, Reading::AsNewest).shape);
-        let mut evolution = step(&written, newest.as_ref().unwrap_or(&written), self.reading);
+        let mut newest = |later: Vec<Shape>| {
+            later.into_iter().reduce(|old, new| step(&old, &new, Reading::AsNewest).shape)
+        };
+        let candidates: Vec<_> =
+            histories.into_iter().map(|later| newest(later).unwrap_or_else(|| written.clone())).collect();
+        let mut evolution = step(&written, candidates.first().unwrap_or(&written), self.reading);
+        // Whatever depends on a guess is reported.
+        let is_ambiguous = candidates.iter().any(|other| *other != candidates[0]);
+        for candidate in &candidates {
+            if is_ambiguous {
+                step(&written, candidate, Reading::AsWritten);
+            } else if may_be_older {
+                step(candidate, &written, Reading::AsWritten);
+            }
+        }
         // Writers now agree, unless their subject is deleted or denied, or they have several.
         let first =
             self.firsts.entry(writer.name().map(str::to_owned)).or_insert_with(|| evolution.shape.clone());
@@ -100,48 +139,58 @@ impl History {
         Ok(evolution)
     }
 
-    /// The writer's type from its own version on.
-    async fn later(&mut self, id: SchemaId, writer: &Writer<'_>) -> Result<Vec<Shape>, Error> {
+    async fn lineage(&mut self, id: SchemaId, writer: &Writer<'_>) -> Result<Lineage, Error> {
         let name = writer.name().map(str::to_owned).or_else(|| writer.schema.parsed.name());
+        let (name, schema) = (name.as_deref(), writer.schema);
         let mut subjects = vec![self.subject.clone()];
-        subjects.extend(name.iter().flat_map(|name| [format!("{}-{name}", self.topic), name.clone()]));
+        subjects.extend(name.iter().flat_map(|name| [format!("{}-{name}", self.topic), (*name).to_owned()]));
         for subject in subjects {
-            if let Some(later) = self.later_in(subject, name.as_deref(), writer.schema).await? {
-                return Ok(later);
+            if let Some(later) = later(self.versions(subject, name).await?, schema) {
+                return Ok(Lineage { histories: vec![later], may_be_older: false });
             }
         }
         // Copied records have their subject under another topic's name. Other copies may have registered only some versions.
-        let SchemaId::Id(id) = id else { return Ok(Vec::new()) };
-        let users: Vec<String> =
-            optional(self.client.get(&["schemas", "ids", &id.to_string(), "subjects"], &[]).await)?;
-        let mut longest = Vec::new();
-        for subject in users.into_iter().take(SUBJECTS_MAX) {
-            let later = self.later_in(subject, name.as_deref(), writer.schema).await?;
-            longest = later.filter(|later| later.len() > longest.len()).unwrap_or(longest);
+        let (users, mut histories) = (self.subjects_with(id).await?, Vec::new());
+        for subject in users.iter().take(SUBJECTS_MAX) {
+            histories.extend(later(self.versions(subject.clone(), name).await?, schema));
         }
-        Ok(longest)
+        histories.sort_by_key(|later| Reverse(later.len()));
+        let may_be_older = histories.is_empty();
+        if may_be_older {
+            // The writer's version may be deleted, or too old to be fetched.
+            histories.push(shapes(self.versions(self.subject.clone(), name).await?, schema.format()));
+        } else if users.len() > SUBJECTS_MAX {
+            // Stands for the subjects that were not compared.
+            histories.push(Vec::new());
+        }
+        Ok(Lineage { histories, may_be_older })
     }
 
-    /// `None` if the subject does not apply to the writer.
-    async fn later_in(
-        &mut self,
-        subject: String,
-        name: Option<&str>,
-        writer: &Schema,
-    ) -> Result<Option<Vec<Shape>>, Error> {
+    async fn subjects_with(&self, id: SchemaId) -> Result<Vec<String>, Error> {
+        #[derive(Deserialize)]
+        struct Alias {
+            context: String,
+            id: i32,
+        }
+        let number = match id {
+            SchemaId::Id(number) => Some(number),
+            SchemaId::Guid(_) => {
+                let aliases: Vec<Alias> =
+                    optional(self.client.get(&["schemas", "guids", &id.to_string(), "ids"], &[]).await)?;
+                aliases.iter().find(|alias| alias.context == ".").map(|alias| alias.id)
+            }
+        };
+        let Some(number) = number else { return Ok(Vec::new()) };
+        optional(self.client.get(&["schemas", "ids", &number.to_string(), "subjects"], &[]).await)
+    }
+
+    async fn versions(&mut self, subject: String, name: Option<&str>) -> Result<&[Version], Error> {
         let key = (subject, name.map(str::to_owned));
         if !self.versions.contains_key(&key) {
             let versions = self.fetch(&key.0, name).await?;
             self.versions.insert(key.clone(), versions);
         }
-        let all = &self.versions[&key];
-        let start = all.iter().position(|version| version.text == writer.definition.text);
-        // The writer's version may be deleted, or too old to be fetched.
-        let start = start.or((key.0 == self.subject && !all.is_empty()).then_some(0));
-        Ok(start.map(|start| {
-            let later = all[start..].iter().filter(|version| version.format == writer.format());
-            later.map(|version| version.shape.clone()).collect()
-        }))
+        Ok(&self.versions[&key])
     }
 
     /// The versions that have a type, oldest first.
@@ -178,7 +227,9 @@ mod tests {
     #[tokio::test]
     async fn a_copied_record_follows_its_own_subject_or_is_reported() {
         let mock = Mock::start().await;
-        for (subject, field) in [("archive-value", "a"), ("source-value", "a"), ("source-value", "b")] {
+        for (subject, field) in
+            [("source-value", "a"), ("source-value", "b"), ("old-value", "a"), ("old-value", "b")]
+        {
             mock.register(subject, &json!({"schemaType": "PROTOBUF", "schema": format!("message M {{ optional int32 {field} = 1; }}")}));
         }
         let client = mock.client(&[]).await;
@@ -196,6 +247,53 @@ mod tests {
             assert_eq!(last, Some((name.to_owned(), differing)));
             if differing == 0 {
                 mock.call("DELETE /subjects/source-value", &Value::Null);
+                mock.call("DELETE /subjects/old-value", &Value::Null);
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_default_that_depends_on_the_choice_of_a_subject_is_reported() {
+        // The subjects with the defaults of their second version; the writers' ids; the result for the first writer.
+        for (subjects, ids, expected) in [
+            (&[("us", Some(7))][..], &[1, 2][..], json!([{"c": 7}])),
+            (&[("eu", Some(9)), ("us", Some(7))], &[1, 3], json!([{"c": 9}, "c"])),
+            (&[("eu", Some(9)), ("us", None)], &[1], json!([{"c": 9}, "c"])),
+            (&[("us", Some(7)), ("copy", None)], &[1, 2], json!([null, "c"])),
+        ] {
+            let mock = Mock::start().await;
+            let record = |fields| json!({"schema": json!({"type": "record", "name": "A", "fields": fields}).to_string()});
+            for (topic, default) in subjects {
+                mock.register(&format!("{topic}-value"), &record(json!([])));
+                if let Some(default) = default {
+                    mock.register(
+                        &format!("{topic}-value"),
+                        &record(json!([{"name": "c", "type": "int", "default": default}])),
+                    );
+                }
+            }
+            let client = mock.client(&[]).await;
+            for has_guids in [false, true] {
+                let source =
+                    Source { topic: "copy", part: Part::Value, strategy: Strategy::TopicName, header: None };
+                let mut decoder = Decoder::new(Arc::clone(&client), false);
+                let mut history = History::new(Arc::clone(&client), "copy", Reading::AsNewest);
+                for number in ids {
+                    let id = SchemaId::Id(*number);
+                    let guid = client.by_id(id, None).await.expect("a schema").guid().expect("a GUID");
+                    let bytes = id.prefix(if *number == 1 { &[] } else { &[2] });
+                    let (_, writer) =
+                        decoder.decode_as(source, &bytes, Notation::Plain).await.expect("a record");
+                    history
+                        .evolution(if has_guids { SchemaId::Guid(guid) } else { id }, &writer)
+                        .await
+                        .expect("a registry");
+                }
+                let first = history.evolutions()[0].apply("{}").expect("JSON");
+                let mut found =
+                    vec![first.map_or(Value::Null, |json| serde_json::from_str(&json).expect("JSON"))];
+                found.extend(history.differing().iter().map(|name| json!(name)));
+                assert_eq!(Value::Array(found), expected, "{subjects:?}, {has_guids}");
             }
         }
     }

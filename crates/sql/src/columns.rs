@@ -1,7 +1,7 @@
 //! The columns of a topic's table, and how a record's bytes become their values.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use serde::de::IgnoredAny;
@@ -150,18 +150,17 @@ impl Contents {
     }
 
     pub fn shapes(&self) -> Shapes {
-        let ([mut key, mut value], mut differing) = (self.shapes.clone(), BTreeSet::new());
+        let [mut key, mut value] = self.shapes.clone();
         for shape in self.keys.values() {
             widen(&mut key, shape.clone());
         }
         for evolution in self.registry.iter().flat_map(|(_, history)| history.evolutions()) {
             widen(&mut value, Some(evolution.shape.clone()));
-            differing.extend(evolution.differing.iter().cloned());
         }
         Shapes {
             key: key.unwrap_or_default(),
             value: value.unwrap_or_default(),
-            differing,
+            differing: self.registry.as_ref().map(|(_, history)| history.differing()).unwrap_or_default(),
             members: Vec::new(),
         }
     }

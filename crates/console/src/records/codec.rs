@@ -148,6 +148,11 @@ impl Codec {
         Self { history: registry.map(|client| History::new(client, &self.topic, Reading::AsNewest)), ..self }
     }
 
+    /// Names whose meaning depends on the schema version, in the values so far.
+    pub(crate) fn differing(&self) -> Vec<String> {
+        self.history.iter().flat_map(History::differing).collect()
+    }
+
     pub(crate) async fn read(&mut self, record: RecordView) -> Read {
         let (read, mut found) = (Read { record, key: None, value: None }, [None, None]);
         for (side, part) in PARTS.into_iter().enumerate() {

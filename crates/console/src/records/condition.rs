@@ -78,6 +78,15 @@ impl Condition {
         }
     }
 
+    /// True if a path has this field.
+    pub(super) fn names(&self, field: &str) -> bool {
+        match self {
+            Self::Any(parts) | Self::All(parts) => parts.iter().any(|part| part.names(field)),
+            Self::Not(inner) => inner.names(field),
+            Self::Compare(comparison) => comparison.path.iter().any(|name| name == field),
+        }
+    }
+
     /// Names the comparisons that, judging by the records so far, are not what the user meant.
     pub(super) fn doubts(&self) -> Vec<String> {
         match self {

@@ -171,9 +171,14 @@ impl Filter {
         Self { text: None, key, header: None, field: None, times: TimestampMs::MIN..TimestampMs::MAX }
     }
 
-    /// Why the field filter may not say what the user meant, judging by the records so far.
-    pub(crate) fn doubts(&self) -> Vec<String> {
-        self.field.iter().flat_map(Condition::doubts).collect()
+    /// Why the field filter may not say what the user meant, judging by the records so far and by the fields that
+    /// differ between their schemas.
+    pub(crate) fn doubts(&self, differing: &[String]) -> Vec<String> {
+        let named =
+            differing.iter().filter(|name| self.field.as_ref().is_some_and(|field| field.names(name)));
+        let versions =
+            named.map(|name| format!("\"{name}\" differs between schema versions: check older records."));
+        self.field.iter().flat_map(Condition::doubts).chain(versions).collect()
     }
 
     pub(crate) fn reads_fields(&self) -> bool {

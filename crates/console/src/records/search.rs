@@ -185,6 +185,10 @@ impl Scanner {
         Self { reader, codec, filter, rest: None, window: None, throttle: Duration::ZERO, undecoded: 0 }
     }
 
+    pub(crate) fn doubts(&self) -> Vec<String> {
+        self.filter.doubts(&self.codec.differing())
+    }
+
     /// Waits as long as a quota has asked for.
     pub(crate) async fn pause(&mut self) {
         if !self.throttle.is_zero() {

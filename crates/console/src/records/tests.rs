@@ -107,8 +107,11 @@ fn a_filter_that_is_not_understood_is_refused_or_questioned() {
         [("nme=x", 1), ("n > x", 1), ("name=J*", 1), ("name=x", 0), ("n=null", 0), ("not=false", 0)]
     {
         let mut filter = filter("field", text).unwrap();
-        assert_eq!((filter.accepts(&read(b"", ORDER)), filter.doubts().len()), (false, doubts), "{text}");
+        assert_eq!((filter.accepts(&read(b"", ORDER)), filter.doubts(&[]).len()), (false, doubts), "{text}");
     }
+    let differing = ["fee", "tax"].map(str::to_owned);
+    let doubts = filter("field", "n=1 or not lines.fee=0").unwrap().doubts(&differing);
+    assert_eq!(doubts, [r#""fee" differs between schema versions: check older records."#]);
 }
 
 #[test]

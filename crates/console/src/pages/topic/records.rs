@@ -116,7 +116,7 @@ impl Search {
             next: None,
             unavailable_partitions: self.unavailable.keys().copied().collect(),
             undecoded: self.scanner.undecoded,
-            hints: self.scanner.filter.doubts(),
+            hints: self.scanner.doubts(),
             error: is_done.as_ref().err().map(|error| error.message.clone()),
         }
     }
