@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 
-use super::{ByWriter, Client, Error, Format, Schema, SchemaId, Writer};
+use super::{ByWriter, Client, Error, Format, Reference, Schema, SchemaId, Writer};
 use klamm_registry::Part;
 use klamm_schema::value::{Evolution, Reading, Shape};
 
@@ -14,6 +14,7 @@ use klamm_schema::value::{Evolution, Reading, Shape};
 const VERSIONS_MAX: usize = 100;
 /// Subjects that are compared for a copied record.
 const SUBJECTS_MAX: usize = 10;
+const DELETED: &[(&str, &str)] = &[("deleted", "true")];
 
 /// Resolves the values of one topic against the newest version of their type.
 pub struct History {
@@ -33,7 +34,10 @@ pub struct History {
 struct Version {
     format: Format,
     text: String,
+    references: Vec<Reference>,
     shape: Shape,
+    /// Records may have it, but no consumer reads with it.
+    is_deleted: bool,
 }
 
 /// The versions that a writer's type may have become.
@@ -45,12 +49,18 @@ struct Lineage {
 }
 
 fn shapes(versions: &[Version], format: Format) -> Vec<Shape> {
-    versions.iter().filter(|version| version.format == format).map(|version| version.shape.clone()).collect()
+    versions
+        .iter()
+        .filter(|version| version.format == format && !version.is_deleted)
+        .map(|version| version.shape.clone())
+        .collect()
 }
 
 /// The type from the writer's version on, if it is among these.
 fn later(versions: &[Version], writer: &Schema) -> Option<Vec<Shape>> {
-    let start = versions.iter().position(|version| version.text == writer.definition.text)?;
+    let (text, references) =
+        (&writer.definition.text, writer.definition.references.as_deref().unwrap_or_default());
+    let start = versions.iter().position(|one| one.text == *text && one.references == references)?;
     Some(shapes(&versions[start..], writer.format()))
 }
 
@@ -157,7 +167,7 @@ impl History {
         histories.sort_by_key(|later| Reverse(later.len()));
         let may_be_older = histories.is_empty();
         if may_be_older {
-            // The writer's version may be deleted, or too old to be fetched.
+            // The writer's version may be permanently deleted, or too old to be fetched.
             histories.push(shapes(self.versions(self.subject.clone(), name).await?, schema.format()));
         } else if users.len() > SUBJECTS_MAX {
             // Stands for the subjects that were not compared.
@@ -181,7 +191,7 @@ impl History {
             }
         };
         let Some(number) = number else { return Ok(Vec::new()) };
-        optional(self.client.get(&["schemas", "ids", &number.to_string(), "subjects"], &[]).await)
+        optional(self.client.get(&["schemas", "ids", &number.to_string(), "subjects"], DELETED).await)
     }
 
     async fn versions(&mut self, subject: String, name: Option<&str>) -> Result<&[Version], Error> {
@@ -195,7 +205,10 @@ impl History {
 
     /// The versions that have a type, oldest first.
     async fn fetch(&mut self, subject: &str, name: Option<&str>) -> Result<Vec<Version>, Error> {
-        let numbers: Vec<i32> = optional(self.client.get(&["subjects", subject, "versions"], &[]).await)?;
+        let path = ["subjects", subject, "versions"];
+        let numbers: Vec<i32> = optional(self.client.get(&path, DELETED).await)?;
+        let live: Vec<i32> =
+            if numbers.is_empty() { Vec::new() } else { optional(self.client.get(&path, &[]).await)? };
         let mut versions = Vec::<Version>::new();
         for number in &numbers[numbers.len().saturating_sub(VERSIONS_MAX)..] {
             let Some(schema) = optional(self.client.schema_in(subject, *number).await)? else { continue };
@@ -205,9 +218,11 @@ impl History {
             versions.extend(shape.map(|shape| Version {
                 format: schema.format(),
                 text: schema.definition.text.clone(),
+                references: schema.definition.references.clone().unwrap_or_default(),
                 shape,
+                is_deleted: !live.contains(number),
             }));
-            if subject == self.subject && numbers.last() == Some(number) {
+            if subject == self.subject && live.last() == Some(number) {
                 self.latest = Some(schema);
             }
         }
@@ -258,6 +273,7 @@ mod tests {
         for (subjects, ids, expected) in [
             (&[("us", Some(7))][..], &[1, 2][..], json!([{"c": 7}])),
             (&[("eu", Some(9)), ("us", Some(7))], &[1, 3], json!([{"c": 9}, "c"])),
+            (&[("eu", Some(9)), ("copy", Some(7))], &[1, 3], json!([{"c": 7}])),
             (&[("eu", Some(9)), ("us", None)], &[1], json!([{"c": 9}, "c"])),
             (&[("us", Some(7)), ("copy", None)], &[1, 2], json!([null, "c"])),
         ] {
@@ -273,7 +289,10 @@ mod tests {
                 }
             }
             let client = mock.client(&[]).await;
-            for has_guids in [false, true] {
+            for (has_guids, deletes) in [(false, false), (true, false), (false, true)] {
+                for (topic, _) in subjects.iter().filter(|(_, default)| deletes && default.is_some()) {
+                    mock.call(&format!("DELETE /subjects/{topic}-value/versions/1"), &Value::Null);
+                }
                 let source =
                     Source { topic: "copy", part: Part::Value, strategy: Strategy::TopicName, header: None };
                 let mut decoder = Decoder::new(Arc::clone(&client), false);
@@ -293,9 +312,36 @@ mod tests {
                 let mut found =
                     vec![first.map_or(Value::Null, |json| serde_json::from_str(&json).expect("JSON"))];
                 found.extend(history.differing().iter().map(|name| json!(name)));
-                assert_eq!(Value::Array(found), expected, "{subjects:?}, {has_guids}");
+                assert_eq!(Value::Array(found), expected, "{subjects:?}, {has_guids}, {deletes}");
             }
         }
+    }
+
+    #[tokio::test]
+    async fn a_version_with_the_same_text_and_other_references_is_another() {
+        let mock = Mock::start().await;
+        for (version, field) in [(1, "n"), (2, "m")] {
+            let inner = format!("message I {{ optional int32 {field} = 1; }}");
+            mock.register("inner", &json!({"schemaType": "PROTOBUF", "schema": inner}));
+            let references = json!([{"name": "i.proto", "subject": "inner", "version": version}]);
+            let outer = r#"import "i.proto"; message M { optional I i = 1; }"#;
+            for subject in &["source-value", "copy-value"][..3 - version] {
+                mock.register(
+                    subject,
+                    &json!({"schemaType": "PROTOBUF", "schema": outer, "references": references}),
+                );
+            }
+        }
+        let client = mock.client(&[]).await;
+        let source = Source { topic: "copy", part: Part::Value, strategy: Strategy::TopicName, header: None };
+        let (mut decoder, id) = (Decoder::new(Arc::clone(&client), false), SchemaId::Id(4));
+        let (decoded, writer) = decoder
+            .decode_as(source, &id.prefix(&[0, 10, 2, 8, 1]), Notation::Plain)
+            .await
+            .expect("a record");
+        let mut history = History::new(client, "copy", Reading::AsNewest);
+        let resolved = history.evolution(id, &writer).await.expect("a registry").apply(&decoded.json);
+        assert_eq!((&*decoded.json, resolved), (r#"{"i":{"m":1}}"#, Ok(None)));
     }
 
     #[tokio::test]
@@ -310,8 +356,8 @@ mod tests {
         let mut history = History::new(client, "t", Reading::AsNewest);
         history.evolution(id, &writer).await.expect("a registry");
         assert!(history.latest().await.expect("a registry").is_some());
-        // The id, the list of versions, and the version.
-        assert_eq!(mock.server.requests().len(), 3);
+        // The id, the lists of all and of live versions, and the version.
+        assert_eq!(mock.server.requests().len(), 4);
     }
 
     /// Reads a payload of the first version, as it was written and as the newest version does. The unresolved names follow.
