@@ -122,7 +122,7 @@ def lose(nodes: list[Machine], processes: list[Process]) -> None:
 @runs("cluster/properties", "backup/restore")
 def test_three_nodes_keep_their_files(network: Network, examples: list[Example]) -> None:
     properties, (restore, start) = examples[0], examples[1].parts
-    nodes = three_nodes(network, properties, "")
+    nodes = three_nodes(network, properties, "klamm.backup.allow.anonymous=true\n")
     brokers = start_in_order(nodes, start)
     assert all(broker.ready() for broker in brokers)
     client = Client(nodes[1])

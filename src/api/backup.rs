@@ -32,7 +32,12 @@ pub(super) async fn answer(context: &Context, field: &[u8]) -> Result<Bytes, Api
         let metadata = Arc::clone(&broker.metadata);
         return broker
             .checkpoints
-            .answer(field, move || metadata.image(), broker.metadata.broker_config())
+            .answer(
+                field,
+                move || metadata.image(),
+                broker.metadata.broker_config(),
+                broker.schemas.url.get().is_some(),
+            )
             .await;
     };
     let (peer, principal) = (connection.peer, connection.principal().as_str());

@@ -87,12 +87,12 @@ struct Prepared {
 impl Prepared {
     async fn new(settings: Settings, first: Option<Sockets>, clock: &Clock) -> Result<Self, StartError> {
         let owner = match &settings.data {
-            DataDirectory::Kept(path) => Store::owner(path)?,
+            DataDirectory::Kept(path) => {
+                klamm_backup::check_first_start(path, &settings.controllers)?;
+                Store::owner(path)?
+            }
             DataDirectory::Temporary(_) => None,
         };
-        if let DataDirectory::Kept(path) = &settings.data {
-            klamm_backup::check_first_start(path, &settings.controllers)?;
-        }
         let settings = join::resolve(settings, owner.as_ref(), clock).await?;
         let sockets = SocketOptions::of(&settings.config);
         let directory = match &settings.data {

@@ -170,6 +170,7 @@ fn copy(held: Vec<Held<'_>>, run: &Run<'_>, scope: &Scope, pace: Pace<'_>) -> Re
             id: held.node,
             metadata_offset: held.listing.metadata_offset,
             is_outdated: scope.committed.is_none(),
+            has_registry: held.listing.has_registry,
             topic_defaults: held.listing.topic_defaults.clone(),
             files,
         })

@@ -72,10 +72,9 @@ pub(crate) fn capture<'a>(scope: &Scope, preferred: &BTreeSet<NodeId>, ask: Ask<
     let Scope { live, named, committed } = scope;
     let (nodes, is_outdated) = (if named.is_empty() { live } else { named }, committed.is_none());
     // This also connects to all nodes, so that no login and no dead node prolongs the pause.
-    let may_pause =
-        live.len() > 1 && !is_outdated && tell_all(live, Request::Resume { pause: 0 }, ask).is_some();
+    let may_pause = tell_all(live, Request::Flush, ask).is_some() && live.len() > 1 && !is_outdated;
     for _ in (0..ATTEMPTS).filter(|_| may_pause) {
-        let pause = rand::random::<u64>().max(1);
+        let pause = rand::random();
         let is_replicated = tell_all(live, Request::Pause { pause }, ask);
         let held = hold(nodes, is_outdated, ask);
         let has_lasted = tell_all(live, Request::Resume { pause }, ask) == Some(true);

@@ -123,6 +123,7 @@ impl Checkpoints {
         field: &[u8],
         image: impl Fn() -> Arc<Image> + Send + 'static,
         config: Arc<BrokerConfig>,
+        has_registry: bool,
     ) -> Result<Bytes, ApiError> {
         let request = Request::parse(field)
             .ok_or_else(|| invalid("invalid backup request: use the node's version of klamm"))?;
@@ -134,7 +135,11 @@ impl Checkpoints {
             Request::Resume { pause } => return json(&self.pauses.end(pause)),
             // The caller records it.
             Request::Complete { .. } => return Ok(Bytes::new()),
-            Request::Begin => spawn_blocking(move || this.begin(&image, &config)),
+            Request::Flush => spawn_blocking(move || {
+                this.store.prepare_checkpoint()?;
+                json(&true)
+            }),
+            Request::Begin => spawn_blocking(move || this.begin(&image, &config, has_registry)),
             Request::Read { checkpoint, file, position, bytes } => {
                 spawn_blocking(move || this.read(checkpoint, file, position, bytes))
             }
@@ -151,6 +156,7 @@ impl Checkpoints {
         self: &Arc<Self>,
         image: &dyn Fn() -> Arc<Image>,
         config: &BrokerConfig,
+        has_registry: bool,
     ) -> Result<Bytes, ApiError> {
         let _making = self.making.lock();
         if self.held.lock().len() >= CHECKPOINTS_MAX {
@@ -179,6 +185,7 @@ impl Checkpoints {
             checkpoint: id,
             cluster_id,
             metadata_offset: before.position.1,
+            has_registry,
             topic_defaults: static_topic_defaults(config),
             files: checkpoint.files.clone(),
             origins: checkpoint.origins(&census.directory_id),

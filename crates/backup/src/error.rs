@@ -35,6 +35,6 @@ pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> BackupError {
 /// Error for a backup that cannot be trusted.
 pub(crate) fn damaged(what: &str, problem: &str) -> BackupError {
     BackupError::Failed(format!(
-        "the backup is damaged: {what} {problem}. Use another copy of it, or an older one with --id"
+        "the backup is damaged: {what} {problem}. To restore, use another copy, or another backup with --id"
     ))
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::bucket::Remote;
 use crate::error::{Result, failed};
-use crate::founding::{apply, put_topic, random_id};
+use crate::founding::{drop_logs, put_topic};
 use crate::outcome::Backed;
 use crate::pace::Pace;
 use crate::repair::{Logs, PartitionKey, Repairs};
@@ -16,11 +16,8 @@ use crate::report::Restored;
 use crate::tiered::{Tiered, find_logs};
 use klamm_base::types::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use klamm_log::{LogManager, Reason, TierState};
+use klamm_metadata::Image;
 use klamm_metadata::image::may_be_tiered;
-use klamm_metadata::recover::setting;
-use klamm_metadata::{ConfigResource, Image};
-use klamm_records::metadata_record::TopicRecord;
-use klamm_registry::TOPIC as SCHEMAS_TOPIC;
 use klamm_remote::TOPIC as REMOTE_TOPIC;
 
 /// What a restore takes from tiered storage.
@@ -32,6 +29,8 @@ pub(crate) struct Extension {
     pub tiered: BTreeMap<PartitionKey, Tiered>,
     /// Problems of the tiered partitions that stay as in the backup.
     pub notes: Vec<String>,
+    /// Tiered topics that were deleted and created again after the backup, and replace the backup's.
+    pub replaced: Vec<Arc<str>>,
     /// Topics that restart empty.
     pub empty: Vec<Arc<str>>,
     /// Topics with segments that belong to no tiered partition.
@@ -79,15 +78,21 @@ pub(crate) fn plan(
     pace: Pace<'_>,
 ) -> Result<Extension> {
     let of_backup = if backed.is_some() { image.clone() } else { Image::empty() };
-    if let Some(backed) = &backed {
+    let mut replaced = Vec::new();
+    if let Some(backed) = &mut backed {
         add_topics(remote, image, backed.manifest.created_ms(), kept)?;
+        for old in of_backup.topics.iter().filter(|old| image.topics.by_id(old.id).is_none()) {
+            drop_logs(old.id, logs, own)?;
+            backed.partitions.retain(|one| *one.partition.topic != *old.name);
+            replaced.push(Arc::clone(&old.name));
+        }
     }
-    add_schemas_topic(remote, image)?;
     let (found, unknown) = find_logs(remote.bucket, image, &remote.state, remote.runtime, pace)?;
     let is_empty =
         |name: &str| may_be_tiered(name) && !image.is_tiered(name) && of_backup.topics.get(name).is_none();
     let empty = image.topics.iter().map(|topic| &topic.name).filter(|name| is_empty(name)).cloned().collect();
-    let mut extension = Extension { taken_ms: remote.state.taken_ms, empty, unknown, ..Extension::default() };
+    let mut extension =
+        Extension { taken_ms: remote.state.taken_ms, replaced, empty, unknown, ..Extension::default() };
     for (key, mut tiered) in found {
         let is_kept = kept.iter().any(|name| **name == *tiered.topic);
         if let Some(log) = logs.get(&key) {
@@ -142,7 +147,7 @@ fn note(choice: Choice, backup: &TierState, bucket: &Tiered) -> Option<String> {
     }
 }
 
-/// Takes newer topics from the snapshot, and the newer partitions and settings of tiered ones, such as a longer retention.
+/// Takes newer topics from the snapshot, also tiered ones in place of deleted ones, and the newer partitions and settings of tiered ones, such as a longer retention.
 fn add_topics(
     remote: &Remote<'_>,
     image: &mut Image,
@@ -162,9 +167,9 @@ fn add_topics(
     for topic in remote.image.topics.iter() {
         let is_taken = match image.topics.get(&topic.name) {
             Some(known) => {
-                let is_same = known.id == topic.id && known.partition_count() <= topic.partition_count();
+                let has_all = known.id != topic.id || known.partition_count() <= topic.partition_count();
                 is_newer
-                    && is_same
+                    && has_all
                     && remote.image.is_tiered(&topic.name)
                     && !kept.iter().any(|name| **name == *topic.name)
             }
@@ -175,23 +180,6 @@ fn add_topics(
         }
     }
     Ok(())
-}
-
-/// The first schema may have been registered after the snapshot, and saved for a segment.
-fn add_schemas_topic(remote: &Remote<'_>, image: &mut Image) -> Result<()> {
-    let model = remote.image.topics.get(REMOTE_TOPIC).and_then(|topic| topic.partition(0));
-    let Some(model) =
-        model.filter(|_| !remote.schemas.is_empty() && image.topics.get(SCHEMAS_TOPIC).is_none())
-    else {
-        return Ok(());
-    };
-    let (name, topic_id) = (SCHEMAS_TOPIC.to_owned(), random_id());
-    let records = [
-        TopicRecord { name, topic_id, ..TopicRecord::default() }.into(),
-        model.to_record(topic_id, 0).into(),
-        setting(&ConfigResource::topic(SCHEMAS_TOPIC), "cleanup.policy", Some("compact")),
-    ];
-    records.into_iter().try_for_each(|record| apply(image, record))
 }
 
 impl Extension {

@@ -13,6 +13,7 @@ use uuid::Uuid;
 use crate::error::{BackupError, Result, at, failed};
 use crate::layout::{self, DYNAMIC_TLS, SINGLE_VOTER};
 use crate::repair::{Logs, PartitionKey, Repairs, Reset, logs_of};
+use crate::target::STAGING;
 use klamm_base::error::StorageError;
 use klamm_base::process::private;
 use klamm_base::types::{NodeId, Offset, kafka_id, random_kafka_id};
@@ -24,7 +25,11 @@ use klamm_metadata::recover::{Recovery, only_node, setting};
 use klamm_metadata::{ConfigResource, Image, TopicImage, snapshot};
 use klamm_quorum::offline::OfflineLog;
 use klamm_records::metadata_record::{PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
+use klamm_registry::TOPIC as SCHEMAS_TOPIC;
 use klamm_storage::{Durability, Key, Ops, Store};
+
+/// As many as the registry gives its topic.
+const SCHEMAS_REPLICAS: usize = 3;
 
 /// What the configuration of the restored node says about it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,16 +64,20 @@ impl Identity {
     }
 }
 
-pub(crate) fn random_id() -> Uuid {
+fn random_id() -> Uuid {
     random_kafka_id(&mut rand::rng())
 }
 
-/// Refuses the first start of a node that was restored as the only voter, if it is configured as one of several. The others
+/// Refuses the start of an unfinished restore, and the first start of a node that was restored as the only voter, if it is configured as one of several. The others
 /// would found an empty cluster beside it.
 ///
 /// # Errors
 /// The cause and the fix.
 pub fn check_first_start(data: &Path, controllers: &Controllers) -> std::result::Result<(), StorageError> {
+    if data.join(STAGING).exists() && !data.join(meta_properties::FILE).exists() {
+        let problem = "has an unfinished restore: run klamm restore again".to_owned();
+        return Err(StorageError::Mismatch { directory: data.to_owned(), problem });
+    }
     let marker = data.join(SINGLE_VOTER);
     if !marker.exists() {
         return Ok(());
@@ -81,7 +90,7 @@ pub fn check_first_start(data: &Path, controllers: &Controllers) -> std::result:
     fs::remove_file(&marker).map_err(|error| klamm_base::error::explain::unusable(&marker, &error))
 }
 
-pub(crate) fn apply(image: &mut Image, record: impl Into<Record>) -> Result<()> {
+fn apply(image: &mut Image, record: impl Into<Record>) -> Result<()> {
     image
         .apply(&record.into())
         .map_err(|error| BackupError::Failed(format!("the metadata is invalid: {error}")))
@@ -112,13 +121,43 @@ pub(crate) fn put_topic(image: &mut Image, from: &Image, topic: &TopicImage, top
     values.try_for_each(|(name, value)| apply(image, setting(&resource, name, Some(value))))
 }
 
+/// Adds the registry's topic if it is missing. The first schema may have been registered after the sources were written.
+pub(crate) fn add_schemas_topic(image: &mut Image, node_id: NodeId) -> Result<()> {
+    if image.topics.get(SCHEMAS_TOPIC).is_some() {
+        return Ok(());
+    }
+    let others = image.brokers.keys().copied().filter(|id| *id != node_id);
+    let replicas: Vec<_> = [node_id].into_iter().chain(others).take(SCHEMAS_REPLICAS).collect();
+    let (name, topic_id) = (SCHEMAS_TOPIC.to_owned(), random_id());
+    let partition = PartitionRecord {
+        partition_id: 0,
+        topic_id,
+        directories: vec![UNASSIGNED; replicas.len()],
+        isr: replicas.clone(),
+        replicas,
+        leader: node_id,
+        leader_epoch: 0,
+        partition_epoch: 0,
+        ..PartitionRecord::default()
+    };
+    apply(image, TopicRecord { name, topic_id, ..TopicRecord::default() })?;
+    apply(image, partition)?;
+    apply(image, setting(&ConfigResource::topic(SCHEMAS_TOPIC), "cleanup.policy", Some("compact")))
+}
+
 /// Lets a topic, if it exists, restart empty under another id.
 pub(crate) fn renew_topic(image: &mut Image, logs: &mut Logs, own: &LogManager, name: &str) -> Result<()> {
     let before = image.clone();
     let Some(topic) = before.topics.get(name) else { return Ok(()) };
-    logs.retain(|(id, _), _| *id != topic.id);
-    own.delete(topic.id, &own.partitions_of(topic.id), Reason::Unused)?;
+    drop_logs(topic.id, logs, own)?;
     put_topic(image, &before, topic, random_id())
+}
+
+/// Leaves a topic's logs out of the new node's store.
+pub(crate) fn drop_logs(topic_id: Uuid, logs: &mut Logs, own: &LogManager) -> Result<()> {
+    logs.retain(|(id, _), _| *id != topic_id);
+    own.delete(topic_id, &own.partitions_of(topic_id), Reason::Unused)?;
+    Ok(())
 }
 
 /// Gives a store with the planned logs its identity, its repairs and its metadata, and closes it.

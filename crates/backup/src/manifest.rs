@@ -47,6 +47,9 @@ pub(crate) struct Node {
     /// The node's defaults for topics, as broker keys.
     #[serde(default)]
     pub topic_defaults: BTreeMap<String, String>,
+    /// True if the node served a schema registry.
+    #[serde(default)]
+    pub has_registry: bool,
     pub files: Vec<Entry>,
 }
 

@@ -114,7 +114,11 @@ impl Outcome {
             let others = join(voters.iter().filter(|id| *id != node_id), ", ");
             let added =
                 if options.is_empty() { String::new() } else { format!(" Add{options} on every node.") };
-            let then = if others.is_empty() {
+            let then = if voters.is_empty() {
+                " It has the only replicas: in a cluster, let empty nodes join it, and run klamm rebalance with \
+                 --replication-factor."
+                    .to_owned()
+            } else if others.is_empty() {
                 String::new()
             } else {
                 format!(
@@ -162,7 +166,7 @@ fn print_backup(output: Output<'_>, Backed { manifest, partitions, defaults }: &
 }
 
 fn print_bucket(output: Output<'_>, extension: &Extension, has_backup: bool) -> io::Result<()> {
-    let Extension { taken_ms, tiered, notes, empty, unknown, groups } = extension;
+    let Extension { taken_ms, tiered, notes, replaced, empty, unknown, groups } = extension;
     let mut logs: Vec<_> = tiered.iter().collect();
     logs.sort_by_key(|((_, number), log)| (&log.topic, *number));
     if has_backup {
@@ -210,6 +214,11 @@ fn print_bucket(output: Output<'_>, extension: &Extension, has_backup: bool) -> 
              clock was behind, or a node was started from an older copy of its directory. After the latter, an earlier \
              restore or an unclean election, check their last records",
             join(unconfirmed.map(|((_, number), log)| format!("{}-{number}", log.topic)), ", "),
+        ),
+        (
+            "Warning: these topics were deleted and created again after the backup. They have only the newer records, and \
+             their groups begin at the start; --keep-topic restores the backup's instead",
+            join(replaced, ", "),
         ),
         ("These topics are not tiered, and restart empty", join(empty, ", ")),
         (

@@ -80,14 +80,17 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
         founding::renew_topic(&mut image, &mut logs, own, REMOTE_TOPIC)?;
     }
     let now_ms = Clock::system().now_ms();
-    let mut repairs = Repairs::plan(&image, &logs, Reset::All)?;
-    repairs.add_schemas(
-        &image,
-        &mut logs,
-        own,
-        remote.as_ref().map_or(&[], |remote| &remote.schemas),
-        now_ms,
-    )?;
+    let source_ms = backed.as_ref().map(|backed| backed.manifest.created_ms());
+    let source_ms = source_ms.or(extension.as_ref().map(|one| one.taken_ms)).unwrap_or(now_ms);
+    let replaced = extension.as_ref().map_or(&[][..], |one| &one.replaced);
+    let mut repairs = Repairs::plan_with(&image, &logs, Reset::All, replaced)?;
+    let schemas = remote.as_ref().map_or(&[][..], |remote| &remote.schemas);
+    if !schemas.is_empty() || backed.iter().flat_map(|one| &one.manifest.nodes).any(|node| node.has_registry)
+    {
+        let former = own.store().properties().node_id;
+        founding::add_schemas_topic(&mut image, former)?;
+    }
+    repairs.add_schemas(&image, &mut logs, own, schemas, (source_ms, now_ms))?;
     extension
         .iter_mut()
         .zip(&remote)

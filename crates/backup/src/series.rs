@@ -65,7 +65,7 @@ impl Contents {
             manifest::is_object(&entry.object) && sizes.get(&entry.object) == Some(&entry.bytes)
         };
         if let Some(id) = ids.last() {
-            let Manifest { nodes, identities, .. } = repository.manifest(id)?;
+            let Manifest { nodes, identities, .. } = kept_manifest(repository, id)?;
             contents.identities = identities;
             contents.nodes = nodes.iter().map(|node| node.id).collect();
             nodes
@@ -101,6 +101,16 @@ impl Contents {
     /// Returns the copy of a file, if the repository has one.
     pub fn copy_of(&self, origin: Option<&String>, path: &str, bytes: u64) -> Option<&Entry> {
         self.published.get(origin, path, bytes).or_else(|| self.uploaded.get(origin, path, bytes))
+    }
+}
+
+/// Reads a manifest without which a run cannot tell whose backups these are, or which files are in use.
+fn kept_manifest(repository: &Repository, id: &str) -> Result<Manifest> {
+    match repository.manifest(id) {
+        Err(BackupError::Failed(problem)) => {
+            failed(format!("{problem}. To continue the backups without this one, delete that manifest"))
+        }
+        other => other,
     }
 }
 
@@ -208,7 +218,8 @@ impl<'a> Run<'a> {
         let (mut used, mut expired, mut has_complete) = (HashSet::new(), Vec::new(), false);
         for (rank, id) in repository.ids()?.into_iter().rev().enumerate() {
             let is_recent = keep.is_none_or(|keep| rank < keep);
-            let manifest = (is_recent || !has_complete).then(|| repository.manifest(&id)).transpose()?;
+            let manifest =
+                (is_recent || !has_complete).then(|| kept_manifest(repository, &id)).transpose()?;
             match manifest.filter(|manifest| is_recent || !manifest.is_incomplete) {
                 Some(manifest) => {
                     has_complete |= !manifest.is_incomplete;

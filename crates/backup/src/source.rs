@@ -97,7 +97,8 @@ fn read(
     if checksum.text().eq_ignore_ascii_case(&entry.sha256) {
         return Ok(());
     }
-    let problem = "does not match its checksum; while it exists, later backups may share it";
+    let problem =
+        "does not match its checksum. Delete it, so that the next backup of the cluster uploads it again";
     Err(damaged(&repository.show(&entry.object), problem))
 }
 

@@ -24,6 +24,8 @@ pub(crate) type Ask<'a> = &'a (dyn Fn(NodeId, Request) -> Result<Bytes> + Sync);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum Request {
+    /// Flushes, so that a checkpoint has a short WAL, which no other backup can share. The response is true.
+    Flush,
     /// Withholds the acknowledgements of writes. The response is true if the in-sync replicas have all earlier ones.
     Pause { pause: u64 },
     /// Ends a pause. The response is false if it had ended before.
@@ -69,6 +71,9 @@ pub(crate) struct Listing {
     /// The node's defaults for topics, as broker keys. Its configuration file is not in a checkpoint.
     #[serde(default)]
     pub topic_defaults: BTreeMap<String, String>,
+    /// True if the node serves a schema registry, which may not have created its topic yet.
+    #[serde(default)]
+    pub has_registry: bool,
     /// Paths in a data directory, with their sizes.
     pub files: Vec<(String, u64)>,
     /// For each immutable file, its [origin](crate::manifest::Entry::origin).

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use super::Store;
 use super::commits::{Acknowledged, CommitFile};
+use super::{Purpose, Store};
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::unusable;
 use klamm_base::process::private;
@@ -13,6 +13,14 @@ use klamm_config::meta_properties::{FILE, store_path};
 pub const CHECKPOINTS_DIRECTORY: &str = "checkpoints";
 
 impl Store {
+    /// Moves the WAL's records into immutable files, which later checkpoints share. A full disk is left alone. Blocks.
+    ///
+    /// # Errors
+    /// When the files cannot be written.
+    pub fn prepare_checkpoint(&self) -> Result<(), StorageError> {
+        if self.refusal(Purpose::Records).is_some() { Ok(()) } else { self.shared.database.rocks()?.flush() }
+    }
+
     /// Makes an unused path a data directory with every commit that has completed. Writes continue meanwhile. Blocks.
     ///
     /// # Errors

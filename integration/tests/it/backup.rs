@@ -271,10 +271,29 @@ fn an_interrupted_backup_releases_its_checkpoint_and_can_be_run_again() {
         assert_eq!(attempt(here, "restore copy --data-dir data").contains("is unfinished").code, 1);
     }
     run(here, &backup);
+    fs::create_dir_all(here.join("data/restore.unfinished")).expect("a directory");
+    let start = attempt(here, "--data-dir data --listen 127.0.0.1:0 --admin-listen 127.0.0.1:0");
+    assert_eq!(start.contains("run klamm restore again").code, 1);
     run(here, "restore copy --data-dir data");
     broker.kill9();
     broker.restart();
     assert_eq!(checkpoints(), 0);
+}
+
+#[test]
+fn schema_ids_are_skipped_even_if_the_backup_has_no_schema() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let (here, registry) = (scratch.path(), ["--schema-registry=127.0.0.1:0"]);
+    let broker = Klamm::spawn(&registry);
+    run(here, &format!("backup copy --bootstrap-server {}", broker.bootstrap()));
+    run(here, "restore copy --data-dir data").contains("New schemas get ids above");
+    let node = Klamm::spawn_in(&here.join("data"), &registry).expect("the restored node starts");
+    let (url, schema) =
+        (format!("{}/subjects/s/versions", node.registry_url()), serde_json::json!({"schema": "\"int\""}));
+    let answer = until("a schema id", PATIENCE, || {
+        http::call("POST", &url, Some(&schema)).ok()?.json()["id"].as_i64()
+    });
+    assert!(answer > 100_000);
 }
 
 #[test]

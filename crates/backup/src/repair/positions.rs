@@ -61,21 +61,28 @@ pub(super) fn plan_committed_offsets(
     repairs: &mut Repairs,
     image: &Image,
     logs: &Logs,
+    replaced: &[Arc<str>],
 ) -> Result<(), StorageError> {
     for (key, log) in of_topic(logs, CONSUMER_OFFSETS_TOPIC) {
         let mut offsets = Offsets::default();
         replay(log, |entry| offsets.add(entry))?;
         repairs.markers.get(&key).into_iter().flatten().for_each(|marker| offsets.end(marker));
         for ((group_id, topic, partition), (_, value)) in offsets.committed {
-            let end = image.topics.get(&topic).and_then(|topic| end_of(image, logs, (topic.id, partition)));
-            let Some((value, end)) = value.zip(end) else { continue };
+            let Some((value, topic_id)) = value.zip(image.topics.get(&topic).map(|topic| topic.id)) else {
+                continue;
+            };
+            let Some(mut end) = end_of(image, logs, (topic_id, partition)) else { continue };
+            let is_replaced = replaced.contains(&topic);
+            if is_replaced {
+                end = logs.get(&(topic_id, partition)).map_or(0, |log| log.offsets().log_start);
+            }
             repairs
                 .committed
                 .insert((Arc::clone(&group_id), Arc::clone(&topic), partition), value.offset.min(end));
-            if value.offset <= end {
+            if value.offset <= end && !is_replaced {
                 continue;
             }
-            let value = Some(CommittedOffset { offset: end, leader_epoch: -1, ..value });
+            let value = Some(CommittedOffset { offset: end, leader_epoch: -1, topic_id, ..value });
             let record = Record::Offset { group_id, topic, partition, value }.encode();
             repairs.records.entry(key).or_default().push(record.map_err(|error| damaged(log, &error))?);
             repairs.positions += 1;

@@ -12,9 +12,9 @@ use klamm_metadata::Image;
 use klamm_protocol::batch::RecordView;
 use klamm_registry::{TOPIC, UsedIds};
 
-/// Number of ids to skip after the highest known one.
+/// Number of ids to skip after the highest known one, besides one for each second of the source's age.
 const IDS_SKIPPED: i32 = 100_000;
-/// New ids are also above the seconds since then, 2026-01-01, so that two restores of one backup give different ones.
+/// New ids are also above the seconds since then, 2026-01-01, so that restores of two backups give different ones.
 const FIRST_SECOND: i64 = 1_767_225_600;
 
 impl Repairs {
@@ -25,7 +25,7 @@ impl Repairs {
         logs: &mut Logs,
         own: &LogManager,
         newer: &[RecordView],
-        now_ms: TimestampMs,
+        (source_ms, now_ms): (TimestampMs, TimestampMs),
     ) -> Result<(), StorageError> {
         // The registry does not use a topic with more partitions.
         let Some(topic) = image.topics.get(TOPIC).filter(|topic| topic.partition_count() == 1) else {
@@ -55,7 +55,8 @@ impl Repairs {
             }
         }
         let least = i32::try_from((now_ms / 1_000 - FIRST_SECOND).max(0)).unwrap_or(i32::MAX / 2);
-        let (id, reservations) = used.reserve(IDS_SKIPPED, least);
+        let age = i32::try_from((now_ms.saturating_sub(source_ms) / 1_000).max(0)).unwrap_or(0);
+        let (id, reservations) = used.reserve(IDS_SKIPPED.saturating_add(age), least);
         records
             .extend(reservations.into_iter().map(|record| (record.key.into(), record.value.map(Into::into))));
         self.schema_id = Some(id);

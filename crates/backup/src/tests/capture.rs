@@ -68,6 +68,7 @@ fn run(
             checkpoint: 1,
             cluster_id: "c".to_owned(),
             metadata_offset: 10 * i64::from(node_id),
+            has_registry: false,
             topic_defaults: BTreeMap::new(),
             files: Vec::new(),
             origins: BTreeMap::new(),
@@ -95,7 +96,7 @@ fn run(
 fn all_nodes_pause_and_as_few_as_suffice_are_copied() {
     let all = Scope { live: vec![1, 2], named: Vec::new(), committed: Some(10) };
     let agree = |_, _| Some(true);
-    assert_eq!(run(&[1, 2], &all, &[], agree), (vec![1], true, "RRPPBBRR".to_owned()));
+    assert_eq!(run(&[1, 2], &all, &[], agree), (vec![1], true, "FFPPBBRR".to_owned()));
     assert_eq!(run(&[1, 2], &all, &[2], agree).0, [2], "the repository has its files");
     assert_eq!(run(&[2], &all, &[1], agree).0, [2], "the other is out of sync");
     assert_eq!(
@@ -104,15 +105,15 @@ fn all_nodes_pause_and_as_few_as_suffice_are_copied() {
         "the other lacks metadata"
     );
     let named = Scope { named: vec![1], ..all.clone() };
-    assert_eq!(run(&[1, 2], &named, &[], agree), (vec![1], true, "RRPPBRR".to_owned()));
+    assert_eq!(run(&[1, 2], &named, &[], agree), (vec![1], true, "FFPPBRR".to_owned()));
 
     let lags = |node, request| Some(node == 1 || !matches!(request, Request::Pause { .. }));
     assert!(matches!(run(&[1, 2], &all, &[], lags), (nodes, true, _) if nodes == [1, 2]));
     assert!(!run(&[1, 2], &named, &[], lags).1);
     let expires = |node, request| Some(node == 1 || !matches!(request, Request::Resume { .. }));
-    assert_eq!(run(&[1, 2], &all, &[], expires), (vec![1, 2], false, format!("RR{}BB", "PPBBRR".repeat(3))));
+    assert_eq!(run(&[1, 2], &all, &[], expires), (vec![1, 2], false, format!("FF{}BB", "PPBBRR".repeat(3))));
     assert_eq!(
         run(&[1, 2], &all, &[], |node, _| (node == 1).then_some(true)),
-        (vec![1, 2], false, "RRBB".to_owned())
+        (vec![1, 2], false, "FFBB".to_owned())
     );
 }

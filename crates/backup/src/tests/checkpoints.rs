@@ -54,7 +54,7 @@ fn requests_reach_only_the_listed_files() {
     for field in ["", "{}", &by_path, &format!("\"begin\"{}", " ".repeat(2_000))] {
         let refused = running
             .runtime
-            .block_on(running.checkpoints.answer(field.as_bytes(), Arc::default, Arc::default()))
+            .block_on(running.checkpoints.answer(field.as_bytes(), Arc::default, Arc::default(), false))
             .unwrap_err();
         assert!(refused.to_string().contains("invalid backup request"), "{field}");
     }

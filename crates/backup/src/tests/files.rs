@@ -178,9 +178,24 @@ fn any_change_of_a_file_is_found() {
 }
 
 #[test]
+fn records_are_in_files_that_later_backups_can_share() {
+    let running = Running::new();
+    running.append(&[7; 100_000]);
+    running.backup(FREELY).unwrap();
+    let manifest = running.repository().choose(None).unwrap();
+    let wal = manifest.files().filter(|file| file.path.ends_with(".log"));
+    assert!(wal.map(|file| file.bytes).sum::<u64>() < 10_000);
+}
+
+#[test]
 fn a_wrong_manifest_is_refused() {
     let running = Running::new();
-    running.backup(FREELY).unwrap();
+    // Without the flush, the WAL has the records.
+    running
+        .backup_through(&|_, request| {
+            if request == Request::Flush { Ok("true".into()) } else { running.ask(request) }
+        })
+        .unwrap();
     let id = running.repository().ids().unwrap().remove(0);
     let (file, good) =
         (running.path("backup").join(manifest_name(&id)), running.repository().manifest(&id).unwrap());

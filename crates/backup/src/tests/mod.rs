@@ -84,7 +84,7 @@ impl Running {
     fn ask_with(&self, image: Arc<Image>, request: Request) -> Result<Bytes> {
         let (field, config) = (serde_json::to_vec(&request).unwrap(), self.node.metadata.broker_config());
         let answer =
-            self.runtime.block_on(self.checkpoints.answer(&field, move || Arc::clone(&image), config));
+            self.runtime.block_on(self.checkpoints.answer(&field, move || Arc::clone(&image), config, false));
         answer.map_err(|error| BackupError::Failed(error.to_string()))
     }
 

@@ -124,4 +124,19 @@ fn a_backup_gets_the_newer_segments_and_schemas_of_the_bucket() {
     assert_eq!(register(&node, "later"), later);
     assert!(register(&node, "new") > later + 100_000);
     tier(node.bootstrap(), "e");
+
+    // The topic is replaced after the next backup, and that is restored twice.
+    tool(node.bootstrap(), &format!("backup {backup}"), "").success().contains("complete");
+    tool(node.bootstrap(), "topics --delete --topic orders", "").success().lacks("Error");
+    create_tiered(node.bootstrap(), "");
+    tier(node.bootstrap(), "1\n2\n3\n4\n5\n6");
+    let restore = format!("restore {backup} --remote {url} --data-dir {}", path("third"));
+    let plan = || klamm(&format!("{restore} --dry-run"), "", &[]);
+    let reserved =
+        |report: &str| report.lines().find(|line| line.starts_with("New schemas")).map(str::to_owned);
+    until("a snapshot", PATIENCE, || plan().stdout.contains("the backup's instead: orders.").then_some(()));
+    let earlier = reserved(&plan().stdout);
+    drop(node);
+    assert_ne!(reserved(&klamm(&restore, "", &[]).success().stdout), earlier);
+    assert_eq!(read(&start("third"), "--topic orders --group billing --max-messages 2"), "1\n2\n");
 }
