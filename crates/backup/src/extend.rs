@@ -142,7 +142,9 @@ fn note(choice: Choice, backup: &TierState, bucket: &Tiered) -> Option<String> {
             Some("its newer segments are not added, as objects before them are missing".to_owned())
         }
         Choice::Bucket | Choice::Backup => {
-            gap.map(|gap| format!("the OBJECTS ARE MISSING from offset {} to {}", gap.start, gap.end - 1))
+            gap.map(|gap| format!(
+                "the OBJECTS ARE MISSING from offset {} to {}. Consumers and new replicas wait there, until you copy them \
+                 back, skip them with klamm delete-records, or delete the topic", gap.start, gap.end - 1))
         }
     }
 }
@@ -203,16 +205,17 @@ impl Extension {
             self.tiered.iter().map(|((_, number), log)| (&*log.topic, *number)).collect();
         let mut groups = BTreeSet::new();
         for (group, topic, number) in repairs.committed.keys() {
-            if !has_backup || extended.contains(&(&**topic, *number)) {
+            if !has_backup || extended.contains(&(&**topic, *number)) && !self.replaced.contains(topic) {
                 groups.insert(&**group);
             }
         }
         for (group, topics) in remote.state.groups.iter().filter(|_| has_backup) {
             let is_further = |(topic, offsets): (&String, &BTreeMap<i32, (Offset, String)>)| {
-                offsets.iter().any(|(number, (offset, _))| {
-                    let key = (group.as_str().into(), topic.as_str().into(), *number);
-                    *offset > repairs.committed.get(&key).copied().unwrap_or(0)
-                })
+                !self.replaced.iter().any(|name| **name == **topic)
+                    && offsets.iter().any(|(number, (offset, _))| {
+                        let key = (group.as_str().into(), topic.as_str().into(), *number);
+                        *offset > repairs.committed.get(&key).copied().unwrap_or(0)
+                    })
             };
             groups.extend(topics.iter().any(is_further).then_some(group.as_str()));
         }

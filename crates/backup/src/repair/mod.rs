@@ -53,6 +53,8 @@ pub struct Repairs {
     pub(crate) committed: BTreeMap<(Arc<str>, Arc<str>, i32), Offset>,
     /// Highest schema id that is reserved, in the default context.
     schema_id: Option<i32>,
+    /// New names of those subjects in tiered storage whose versions differ from the backup's.
+    renamed_subjects: BTreeMap<String, String>,
 }
 
 /// Returns the logs that a store has of the image's partitions.
@@ -180,6 +182,12 @@ impl fmt::Display for Repairs {
             .iter()
             .filter(|(count, _)| *count > 0)
             .try_for_each(|(count, what)| writeln!(f, "{count} {what}."))?;
+        for (subject, name) in &self.renamed_subjects {
+            writeln!(
+                f,
+                "Warning: subject {subject:?} was deleted and registered again. It is as in the backup, and {name:?} has the bucket's versions."
+            )?;
+        }
         self.schema_id
             .map_or(Ok(()), |id| writeln!(f, "New schemas get ids above {id}, so that none is reused."))
     }

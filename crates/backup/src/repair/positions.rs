@@ -85,7 +85,7 @@ pub(super) fn plan_committed_offsets(
             let value = Some(CommittedOffset { offset: end, leader_epoch: -1, topic_id, ..value });
             let record = Record::Offset { group_id, topic, partition, value }.encode();
             repairs.records.entry(key).or_default().push(record.map_err(|error| damaged(log, &error))?);
-            repairs.positions += 1;
+            repairs.positions += usize::from(!is_replaced);
         }
     }
     Ok(())
