@@ -43,8 +43,9 @@ def store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     server.wait()
 
 
-def lose_everything() -> None:
-    sh("helm uninstall kafka --wait --cascade foreground && kubectl delete pvc --all")
+def uninstall() -> None:
+    # Helm's own --wait can fail while the pods terminate.
+    sh("helm uninstall kafka --cascade foreground && kubectl wait statefulset kafka --for delete --timeout 5m")
 
 
 def back_up(job: str) -> None:
@@ -70,7 +71,7 @@ def test_backup_and_restore(monkeypatch: pytest.MonkeyPatch) -> None:
     saved = before.await_acknowledgements()
     back_up("first")
     before.stop()
-    sh("helm uninstall kafka --wait --cascade foreground")
+    uninstall()
     assert "a restore never overwrites" in sh(f"! {restore} 2>&1")
     sh("kubectl delete pvc --all")
 
@@ -90,4 +91,5 @@ def test_backup_and_restore(monkeypatch: pytest.MonkeyPatch) -> None:
         assert "nothing is restored" in sh("kubectl logs kafka-0 -c restore")
         back_up("second")
     after.stop()
-    lose_everything()
+    uninstall()
+    sh("kubectl delete pvc --all")
