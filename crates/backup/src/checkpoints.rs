@@ -215,7 +215,7 @@ impl Checkpoints {
         let checkpoint = self.touch(id)?;
         let mut unverified = checkpoint.unverified.lock();
         let Some(from) = unverified.clone() else { return json(&0) };
-        let (bytes, next) = self.store.verify(&from, bytes.clamp(1, VERIFIED_BYTES_MAX))?;
+        let (bytes, next) = self.store.verify_from(&from, bytes.clamp(1, VERIFIED_BYTES_MAX))?;
         *unverified = next;
         json(&bytes)
     }

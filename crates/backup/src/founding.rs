@@ -96,17 +96,6 @@ fn apply(image: &mut Image, record: impl Into<Record>) -> Result<()> {
         .map_err(|error| BackupError::Failed(format!("the metadata is invalid: {error}")))
 }
 
-/// Sets those of these broker keys for the whole cluster that it does not set yet, and returns them.
-pub(crate) fn add_defaults(
-    image: &mut Image,
-    defaults: &BTreeMap<String, String>,
-) -> Result<BTreeMap<String, String>> {
-    let (cluster, mut added) = (ConfigResource::cluster(), defaults.clone());
-    added.retain(|name, _| image.config(&cluster).is_none_or(|set| !set.contains_key(name)));
-    added.iter().try_for_each(|(name, value)| apply(image, setting(&cluster, name, Some(value))))?;
-    Ok(added)
-}
-
 /// Replaces the topic of the same name, if any, by a topic of `from` with its configuration, under this id.
 pub(crate) fn put_topic(image: &mut Image, from: &Image, topic: &TopicImage, topic_id: Uuid) -> Result<()> {
     if let Some(topic_id) = image.topics.get(&topic.name).map(|old| old.id) {

@@ -22,7 +22,7 @@ use crate::{extend, merge, retention, room};
 use klamm_base::clock::Clock;
 use klamm_base::process::temporary::Temporary;
 use klamm_metadata::Image;
-use klamm_metadata::recover::Recovery;
+use klamm_metadata::recover::{Recovery, add_defaults};
 use klamm_remote::TOPIC as REMOTE_TOPIC;
 use klamm_remote::bucket::Bucket;
 
@@ -155,6 +155,6 @@ fn open_backup(
         images.max_by_key(|image| (image.epoch, image.offset)).cloned().unwrap_or_else(Image::empty);
     let logs = merge::choose(&image, opened.iter().map(|one| &**one.logs()));
     let partitions = coverage::describe(&image, &logs, &Vec::from_iter(&censuses));
-    let defaults = founding::add_defaults(&mut image, &manifest.nodes[0].topic_defaults)?;
+    let defaults = add_defaults(&mut image, &manifest.nodes[0].topic_defaults)?;
     Ok(Stores { opened, image, logs, backed: Some(Backed { manifest, partitions, defaults }) })
 }

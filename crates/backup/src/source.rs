@@ -112,12 +112,7 @@ pub(crate) fn verify(repository: &Repository, manifest: &Manifest, pace: Pace<'_
         let opened =
             open(repository, &manifest.cluster_id, node, place, &pace.stage("read back", node.bytes()))?;
         let stage = pace.stage("verified", node.bytes());
-        let mut next = Some(Vec::new());
-        while let Some(from) = next {
-            let bytes;
-            (bytes, next) = opened.logs().store().verify(&from, stage.chunk_bytes())?;
-            stage.advance(bytes)?;
-        }
+        opened.logs().store().verify(|bytes| stage.advance(bytes as u64))?;
         Ok(Census::of_checkpoint(node, &opened)?)
     };
     let explained = |node: &Node| match of_node(node) {

@@ -5,6 +5,7 @@
 //! only replica of each partition. Its records are kept, committed or not; records that only other nodes had are
 //! lost.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
@@ -122,6 +123,18 @@ impl Recovery {
         &self.report
     }
 
+    /// Applies [`add_defaults`] to the new cluster.
+    ///
+    /// # Errors
+    /// Returns an error if the metadata rejects them.
+    #[doc(hidden)]
+    pub fn add_defaults(
+        &mut self,
+        defaults: &BTreeMap<String, String>,
+    ) -> Result<BTreeMap<String, String>, StorageError> {
+        add_defaults(&mut self.image, defaults)
+    }
+
     /// Writes the new cluster.
     ///
     /// # Errors
@@ -131,6 +144,24 @@ impl Recovery {
             snapshot::values(&self.image).map_err(|problem| StorageError::Write(problem.to_string()))?;
         self.log.restart_as_only_voter(&self.durable_state, self.voter, values.into_iter())
     }
+}
+
+/// Sets those of these broker keys for the whole cluster that it does not set yet, and returns them.
+///
+/// # Errors
+/// Returns an error if the metadata rejects them.
+#[doc(hidden)]
+pub fn add_defaults(
+    image: &mut Image,
+    defaults: &BTreeMap<String, String>,
+) -> Result<BTreeMap<String, String>, StorageError> {
+    let (cluster, mut added) = (ConfigResource::cluster(), defaults.clone());
+    added.retain(|name, _| image.config(&cluster).is_none_or(|set| !set.contains_key(name)));
+    for (name, value) in &added {
+        let applied = image.apply(&setting(&cluster, name, Some(value)));
+        applied.map_err(|problem| StorageError::Damaged(problem.to_string()))?;
+    }
+    Ok(added)
 }
 
 /// Returns the metadata in which a node with these logs is the only one, and leads in unused epochs.

@@ -44,12 +44,29 @@ impl Store {
         private::replace_file(&directory.join(FILE), self.properties().render().as_bytes()).map_err(failed)
     }
 
+    /// Reads every value, which verifies its checksum. Calls `progress` with about each megabyte. Blocks.
+    ///
+    /// # Errors
+    /// When a value is corrupt or unreadable, and the first error of `progress`.
+    pub fn verify<E: From<StorageError>>(
+        &self,
+        mut progress: impl FnMut(usize) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let mut next = Some(Vec::new());
+        while let Some(from) = next {
+            let bytes;
+            (bytes, next) = self.verify_from(&from, 1 << 20)?;
+            progress(usize::try_from(bytes).unwrap_or(usize::MAX))?;
+        }
+        Ok(())
+    }
+
     /// Reads about this many bytes of values from a key on, which verifies their checksums. Returns their size, and the key
     /// at which to continue. The first key is empty. Blocks.
     ///
     /// # Errors
     /// When a value is corrupt or unreadable.
-    pub fn verify(&self, from: &[u8], bytes_max: u64) -> Result<(u64, Option<Vec<u8>>), StorageError> {
+    pub fn verify_from(&self, from: &[u8], bytes_max: u64) -> Result<(u64, Option<Vec<u8>>), StorageError> {
         let (rocks, mut bytes) = (self.shared.database.rocks()?, 0);
         let next = rocks.each_from(from, |key, value| {
             bytes += (key.len() + value.len()) as u64;
