@@ -30,7 +30,8 @@ group.min.session.timeout.ms=1000
 group.initial.rebalance.delay.ms=0
 """
 KEYS = {"AWS_ACCESS_KEY_ID": "tester", "AWS_SECRET_ACCESS_KEY": "secret"}
-STORE = KEYS | {"AWS_ENDPOINT_URL": "http://store:9000"}
+# Servers of SeaweedFS that run at the same time need different ports, and the tests of tiered storage use 9000.
+STORE = KEYS | {"AWS_ENDPOINT_URL": "http://store:9200"}
 OPTIONS = {
     "KLAMM_TLS": "1",
     "KLAMM_USERS": "admin:secret",
@@ -138,9 +139,9 @@ def test_three_nodes_keep_their_files(network: Network, examples: list[Example])
 def start_store(network: Network, *buckets: str) -> None:
     store = network.machine("store")
     store.environment |= KEYS | {"KLAMM_CACHE": str(SHARED_CACHE)}
-    store.start(f"{ROOT}/integration/frameworks/object-stores/run s3 9000 store")
+    store.start(f"{ROOT}/integration/frameworks/object-stores/run s3 9200 store")
     create = "curl --silent --fail --max-time 10 --aws-sigv4 aws:amz:us-east-1:s3 --request PUT"
-    create += f" --user {':'.join(KEYS.values())} --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' store:9000/"
+    create += f" --user {':'.join(KEYS.values())} --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' store:9200/"
     missing = list(buckets)
     while missing:
         until("a bucket", lambda: store.attempt(create + missing[-1]).returncode == 0)
