@@ -185,7 +185,7 @@ impl fmt::Display for Repairs {
         for (subject, name) in &self.renamed_subjects {
             writeln!(
                 f,
-                "Warning: subject {subject:?} was deleted and registered again. It is as in the backup, and {name:?} has the bucket's versions."
+                "Warning: subject {subject:?} was deleted and registered again. It keeps the backup's versions, and {name:?} has the bucket's."
             )?;
         }
         self.schema_id
