@@ -56,12 +56,18 @@ fn shapes(versions: &[Version], format: Format) -> Vec<Shape> {
         .collect()
 }
 
-/// The type from the writer's version on, if it is among these.
-fn later(versions: &[Version], writer: &Schema) -> Option<Vec<Shape>> {
+/// The type from the writer's version on, if it is among these. Records may have a later version that is deleted, which is
+/// then in a second history.
+fn later(versions: &[Version], writer: &Schema) -> Option<Vec<Vec<Shape>>> {
     let (text, references) =
         (&writer.definition.text, writer.definition.references.as_deref().unwrap_or_default());
     let start = versions.iter().position(|one| one.text == *text && one.references == references)?;
-    Some(shapes(&versions[start..], writer.format()))
+    let mut histories = vec![shapes(&versions[start..], writer.format())];
+    if versions[start + 1..].iter().any(|version| version.is_deleted) {
+        let all = versions[start..].iter().filter(|version| version.format == writer.format());
+        histories.push(all.map(|version| version.shape.clone()).collect());
+    }
+    Some(histories)
 }
 
 /// A topic need not have a subject, and records whose schema cannot be had are reported when they are decoded.
@@ -155,8 +161,8 @@ impl History {
         let mut subjects = vec![self.subject.clone()];
         subjects.extend(name.iter().flat_map(|name| [format!("{}-{name}", self.topic), (*name).to_owned()]));
         for subject in subjects {
-            if let Some(later) = later(self.versions(subject, name).await?, schema) {
-                return Ok(Lineage { histories: vec![later], may_be_older: false });
+            if let Some(histories) = later(self.versions(subject, name).await?, schema) {
+                return Ok(Lineage { histories, may_be_older: false });
             }
         }
         // Copied records have their subject under another topic's name. Other copies may have registered only some versions.
@@ -164,7 +170,8 @@ impl History {
         for subject in users.iter().take(SUBJECTS_MAX) {
             histories.extend(later(self.versions(subject.clone(), name).await?, schema));
         }
-        histories.sort_by_key(|later| Reverse(later.len()));
+        histories.sort_by_key(|of_subject| Reverse(of_subject[0].len()));
+        let mut histories = histories.concat();
         let may_be_older = histories.is_empty();
         if may_be_older {
             // The writer's version may be permanently deleted, or too old to be fetched.
@@ -342,6 +349,29 @@ mod tests {
         let mut history = History::new(client, "copy", Reading::AsNewest);
         let resolved = history.evolution(id, &writer).await.expect("a registry").apply(&decoded.json);
         assert_eq!((&*decoded.json, resolved), (r#"{"i":{"m":1}}"#, Ok(None)));
+    }
+
+    #[tokio::test]
+    async fn a_name_that_only_deleted_versions_have_is_reported() {
+        let mock = Mock::start().await;
+        for (name, former) in [("a", "z"), ("b", "a"), ("d", "b")] {
+            let fields = json!([{"name": name, "aliases": [former], "type": "int"}]);
+            mock.register(
+                "t-value",
+                &json!({"schema": json!({"type": "record", "name": "A", "fields": fields}).to_string()}),
+            );
+        }
+        for version in [2, 3] {
+            mock.call(&format!("DELETE /subjects/t-value/versions/{version}"), &Value::Null);
+        }
+        let client = mock.client(&[]).await;
+        let source = Source { topic: "t", part: Part::Value, strategy: Strategy::TopicName, header: None };
+        let (mut decoder, id) = (Decoder::new(Arc::clone(&client), false), SchemaId::Id(1));
+        let (_, writer) =
+            decoder.decode_as(source, &id.prefix(&[2]), Notation::Plain).await.expect("a record");
+        let mut history = History::new(client, "t", Reading::AsNewest);
+        history.evolution(id, &writer).await.expect("a registry");
+        assert!(history.differing().contains("d"));
     }
 
     #[tokio::test]
