@@ -9,7 +9,7 @@ use klamm_base::clock::Clock;
 use klamm_base::types::CLUSTER_METADATA_TOPIC_ID;
 use klamm_log::{LogManager, Pause};
 
-/// Time after which a pause ends by itself: a third of the clients' default request timeout.
+/// Time after which a pause ends automatically: a third of the clients' default request timeout.
 pub(crate) const PAUSE_MS_MAX: i64 = 10_000;
 /// Time that followers get to fetch the acknowledged records.
 const REPLICATION_MS: i64 = 1_000;
