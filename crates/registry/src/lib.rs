@@ -22,7 +22,6 @@ mod subject;
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "a test")]
 mod tests;
-mod used_ids;
 mod validate;
 mod wire;
 
@@ -31,8 +30,7 @@ pub use config::Level;
 pub use error::Code;
 pub use parsed::AnySchema;
 pub use record::{Record, Unreadable, check_key};
-pub use state::{Applied, Registry, Settings};
-pub use used_ids::UsedIds;
+pub use state::{Applied, Merge, Merged, Registry, Settings};
 pub use validate::{Part, Strategy, Validation, Validator, Violation};
 pub use wire::SchemaId;
 

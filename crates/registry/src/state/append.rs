@@ -78,10 +78,8 @@ impl<'a> Records<'a> {
     }
 
     pub fn soft_delete(&mut self, version: &Version) {
-        let Version { subject, number, id, definition, original, .. } = version;
-        let value = original.as_deref().and_then(record::mark_deleted);
-        let value = value.unwrap_or_else(|| record::schema_value(subject, *number, *id, definition, true));
-        self.put(&Key::Schema(subject.clone(), *number), value);
+        let value = Version { deleted: true, ..version.clone() }.value();
+        self.put(&Key::Schema(version.subject.clone(), version.number), value);
     }
 
     /// The record replaces the subject's earlier one in compaction, so it covers the soft-deleted versions too.

@@ -84,7 +84,7 @@ impl Registry {
         }
     }
 
-    fn stored(&self, subject: &str, number: i32) -> Option<&Arc<Version>> {
+    pub(super) fn stored(&self, subject: &str, number: i32) -> Option<&Arc<Version>> {
         self.version(subject, number, true).filter(|version| version.number == number)
     }
 

@@ -2,6 +2,7 @@
 
 mod append;
 mod apply;
+mod merge;
 mod rewind;
 
 use std::collections::BTreeSet;
@@ -11,13 +12,14 @@ use std::sync::{Arc, OnceLock};
 pub use append::Records;
 pub use apply::Applied;
 use imbl::{OrdMap, OrdSet};
+pub use merge::{Merge, Merged};
 use uuid::Uuid;
 
 use crate::cache::{self, Cache};
 use crate::config::{Config, Level, Mode};
 use crate::definition::{Definition, LATEST};
 use crate::parsed::Fingerprint;
-use crate::record::Key;
+use crate::record::{self, Key};
 use crate::subject::{self, ALL_SUBJECTS, ANY_CONTEXT, DEFAULT_CONTEXT, GLOBAL_CONTEXT, GLOBAL_SCOPE};
 
 /// The registry settings that are not stored in its log.
@@ -60,6 +62,15 @@ impl Version {
         self.guid == guid
             && (*self.definition == *definition
                 || self.original.is_some() && self.definition.text == definition.text)
+    }
+
+    /// The value of its record, with the fields that another registry wrote.
+    fn value(&self) -> Vec<u8> {
+        let Self { subject, number, id, definition, deleted, original, .. } = self;
+        let original = original
+            .as_deref()
+            .and_then(|text| if *deleted { record::mark_deleted(text) } else { Some(text.into()) });
+        original.unwrap_or_else(|| record::schema_value(subject, *number, *id, definition, *deleted))
     }
 }
 

@@ -1,6 +1,7 @@
 mod api;
 mod log;
 mod memory;
+mod merge;
 mod model;
 mod recorded;
 mod rewind;
