@@ -48,10 +48,10 @@ struct Lineage {
     may_be_older: bool,
 }
 
-fn shapes(versions: &[Version], format: Format) -> Vec<Shape> {
+fn shapes(versions: &[Version], format: Format, has_deleted: bool) -> Vec<Shape> {
     versions
         .iter()
-        .filter(|version| version.format == format && !version.is_deleted)
+        .filter(|version| version.format == format && (has_deleted || !version.is_deleted))
         .map(|version| version.shape.clone())
         .collect()
 }
@@ -62,10 +62,9 @@ fn later(versions: &[Version], writer: &Schema) -> Option<Vec<Vec<Shape>>> {
     let (text, references) =
         (&writer.definition.text, writer.definition.references.as_deref().unwrap_or_default());
     let start = versions.iter().position(|one| one.text == *text && one.references == references)?;
-    let mut histories = vec![shapes(&versions[start..], writer.format())];
+    let mut histories = vec![shapes(&versions[start..], writer.format(), false)];
     if versions[start + 1..].iter().any(|version| version.is_deleted) {
-        let all = versions[start..].iter().filter(|version| version.format == writer.format());
-        histories.push(all.map(|version| version.shape.clone()).collect());
+        histories.push(shapes(&versions[start..], writer.format(), true));
     }
     Some(histories)
 }
@@ -175,7 +174,7 @@ impl History {
         let may_be_older = histories.is_empty();
         if may_be_older {
             // The writer's version may be permanently deleted, or too old to be fetched.
-            histories.push(shapes(self.versions(self.subject.clone(), name).await?, schema.format()));
+            histories.push(shapes(self.versions(self.subject.clone(), name).await?, schema.format(), false));
         } else if users.len() > SUBJECTS_MAX {
             // Stands for the subjects that were not compared.
             histories.push(Vec::new());

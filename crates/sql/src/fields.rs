@@ -72,11 +72,17 @@ impl Topic {
     /// Chooses the fields that the lowercase statement may mean. SQLite could not tell two apart by their case.
     pub fn name_fields(&mut self, sql: &str, described: Described) {
         (self.shapes.value, self.problem) = (described.fields, described.problem);
+        // USING also takes a name in single quotes.
+        let lists = sql
+            .split("using")
+            .skip(1)
+            .filter_map(|rest| rest.trim_start().strip_prefix('(')?.split(')').next());
+        let sql = format!("{sql} {}", Vec::from_iter(lists).join(" ").replace('\'', " "));
         let all = self.fields().1.iter().map(|field| &field.name);
         let used: Vec<_> = all
             .filter(|name| {
                 Some(name.to_ascii_lowercase())
-                    .is_some_and(|name| !is_reserved(&name) && mentions(sql, &name))
+                    .is_some_and(|name| !is_reserved(&name) && mentions(&sql, &name))
             })
             .collect();
         let is_unique =

@@ -48,6 +48,7 @@ async fn values_keep_their_meaning() {
             "0.1190|-0.10|1|0.025|0.10 EUR",
         ),
         ("select id from t where amount > 12345678901234567890.19", "2"),
+        ("select count(*) from t a join t b using ('id')", "3"),
         ("select id from t where amount in (select n from j) and (id, amount) = (1, '0.1')", "1"),
         ("select coalesce(amount, 0) a from latest.t where a < 1 order by a", "0.00 0.10"),
         (
