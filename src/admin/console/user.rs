@@ -84,7 +84,9 @@ impl Session for User {
                 Detail::Records => {
                     summary.records = self.total(topic, |log| {
                         let offsets = log.offsets();
-                        Some((offsets.high_watermark - offsets.log_start).max(0))
+                        // A follower learns the high watermark a fetch later, but has all committed records.
+                        let end = if log.is_leader() { offsets.high_watermark } else { offsets.log_end };
+                        Some((end - offsets.log_start).max(0))
                     });
                 }
                 Detail::Bytes => summary.bytes = self.total(topic, |log| log.size_bytes().try_into().ok()),
