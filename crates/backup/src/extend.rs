@@ -28,7 +28,7 @@ pub(crate) struct Extension {
     /// Partitions whose logs are those of the bucket.
     pub tiered: BTreeMap<PartitionKey, Tiered>,
     /// Problems of the tiered partitions that stay as in the backup.
-    pub notes: Vec<String>,
+    pub notes: BTreeMap<PartitionKey, String>,
     /// Tiered topics that were deleted and created again after the backup, and replace the backup's.
     pub replaced: Vec<Arc<str>>,
     /// Topics that restart empty.
@@ -102,9 +102,9 @@ pub(crate) fn plan(
                 if choice != Choice::Diverged {
                     log.expire_before(start.min(state.local_start), state.generation);
                 }
-                extension
-                    .notes
-                    .extend(note(choice, &state, &tiered).map(|note| format!("{}: {note}", log.name())));
+                extension.notes.extend(
+                    note(choice, &state, &tiered).map(|note| (key, format!("{}: {note}", log.name()))),
+                );
                 continue;
             }
             if state.offsets.log_start < start {
@@ -185,12 +185,13 @@ fn add_topics(
 }
 
 impl Extension {
-    /// Brings the backup's table in line with the logs.
+    /// Brings the backup's table in line with the logs. A partition with a note must not count as complete.
     fn amend(&self, image: &Image, logs: &Logs, partitions: &mut Vec<Restored>) {
         let key = |TopicPartition { topic, partition }: &TopicPartition| {
             Some((image.topics.get(topic)?.id, *partition))
         };
-        partitions.retain(|one| key(&one.partition).is_none_or(|key| !self.tiered.contains_key(&key)));
+        let is_reported = |key| self.tiered.contains_key(&key) || self.notes.contains_key(&key);
+        partitions.retain(|one| !key(&one.partition).is_some_and(is_reported));
         for one in partitions {
             if let Some(offsets) = key(&one.partition).and_then(|key| logs.get(&key)).map(|log| log.offsets())
             {

@@ -14,6 +14,8 @@ use klamm_config::meta_properties;
 pub(crate) const FORMAT: u32 = 2;
 /// Directory of the files of format 2.
 pub(crate) const FILES: &str = "files";
+/// Suffix of [`Entry::corruption_marker`].
+pub(crate) const CORRUPT: &str = ".corrupt";
 const NODE_PREFIX: &str = "node-";
 const ID_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 
@@ -109,6 +111,27 @@ pub(crate) fn node_of(name: &str) -> Option<NodeId> {
 pub(crate) fn is_object(name: &str) -> bool {
     let name = name.strip_prefix(FILES).and_then(|rest| rest.strip_prefix('/'));
     name.is_some_and(|name| layout::is_plain(name) && second_of(name).is_some())
+}
+
+impl Entry {
+    /// Name of the empty object by which a verification marks the copy as corrupt.
+    pub fn corruption_marker(&self) -> String {
+        format!("{}{CORRUPT}", self.object)
+    }
+
+    /// Returns what is wrong with the copy, as far as the sizes of the repository's objects tell.
+    pub fn flaw(&self, sizes: &BTreeMap<String, u64>) -> Option<String> {
+        match sizes.get(&self.object) {
+            Some(found) if *found == self.bytes => None,
+            Some(found) => Some(format!("has {found} bytes instead of {}", self.bytes)),
+            None => Some("is missing".to_owned()),
+        }
+    }
+
+    /// True unless the copy has a flaw or is marked as corrupt.
+    pub fn seems_intact(&self, sizes: &BTreeMap<String, u64>) -> bool {
+        self.flaw(sizes).is_none() && !sizes.contains_key(&self.corruption_marker())
+    }
 }
 
 impl Node {

@@ -15,6 +15,9 @@ use klamm_protocol::messages::DescribeClusterRequest;
 
 /// Time in which a copied node has to reach the quorum's high watermark.
 const CURRENT_TIMEOUT: Duration = Duration::from_secs(15);
+/// A controller failover and the default `broker.session.timeout.ms`, with a margin.
+const FENCING_TIMEOUT: Duration = Duration::from_secs(25);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
 /// Finds the live brokers, among which the `named` ones must be.
@@ -23,7 +26,7 @@ pub(crate) async fn scope(
     mut named: Vec<NodeId>,
     allows_incomplete: bool,
 ) -> Result<Scope, Failure> {
-    let mut live: Vec<_> = cluster.describe(false).await?.brokers.iter().map(|one| one.broker_id.0).collect();
+    let mut live = live_brokers(cluster).await?;
     live.sort_unstable();
     named.sort_unstable();
     named.dedup();
@@ -44,6 +47,28 @@ pub(crate) async fn scope(
             Err(failure) => return Err(failure),
         };
     Ok(Scope { live, named, committed })
+}
+
+/// Returns the unfenced brokers. One that does not respond first gets time to be fenced, as no backup is consistent
+/// while it could still acknowledge writes.
+async fn live_brokers(cluster: &Cluster) -> Result<Vec<NodeId>, Failure> {
+    let deadline = Instant::now() + FENCING_TIMEOUT;
+    loop {
+        let live: Vec<_> = cluster.describe(false).await?.brokers.iter().map(|one| one.broker_id.0).collect();
+        let probing = async {
+            for node in &live {
+                let response = cluster.ask_node(*node, DescribeClusterRequest::default()).await;
+                if response.is_err_and(|failure| failure.is_temporary()) {
+                    return false;
+                }
+            }
+            true
+        };
+        if tokio::time::timeout(PROBE_TIMEOUT, probing).await == Ok(true) || Instant::now() >= deadline {
+            return Ok(live);
+        }
+        tokio::time::sleep(RETRY_BACKOFF).await;
+    }
 }
 
 /// Waits until one of the nodes has all metadata that is committed now. One that is cut off believes that it is in sync.

@@ -196,7 +196,7 @@ fn print_bucket(output: Output<'_>, extension: &Extension, has_backup: bool) -> 
     if !logs.is_empty() {
         print_padded(output, &COLUMNS, &logs.iter().copied().map(row).collect::<Vec<_>>())?;
     }
-    notes.iter().try_for_each(|note| writeln!(output, "Warning: {note}."))?;
+    notes.values().try_for_each(|note| writeln!(output, "Warning: {note}."))?;
     let unconfirmed = logs.iter().filter(|(_, log)| !log.is_confirmed);
     let has_transactions = |log: &&Tiered| {
         log.start.producers.iter().any(|one| one.coordinator_epoch >= 0 || one.transaction_start.is_some())

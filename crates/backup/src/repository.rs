@@ -9,7 +9,7 @@ use indicatif::HumanBytes;
 use tokio::runtime::Handle;
 
 use crate::error::{BackupError, Result, damaged, failed};
-use crate::manifest::{self, Entry, Manifest};
+use crate::manifest::{self, Entry, FILES, Manifest};
 use klamm_base::clock::Clock;
 use klamm_base::process::local_path;
 use klamm_remote::RemoteError;
@@ -176,26 +176,48 @@ impl Repository {
         })
     }
 
-    /// Checks that all files of a backup exist, with their sizes.
-    pub fn check_files(&self, manifest: &Manifest) -> Result<()> {
+    /// Lists the directories that have the files of a backup.
+    fn sizes(&self, manifest: &Manifest) -> Result<BTreeMap<String, u64>> {
         let directories: BTreeSet<_> =
             manifest.files().filter_map(|file| file.object.split('/').next()).collect();
         let mut sizes = BTreeMap::new();
         for directory in directories {
             sizes.append(&mut self.list(directory)?);
         }
-        manifest.files().try_for_each(|Entry { object, bytes, .. }| match sizes.get(object) {
-            Some(found) if found == bytes => Ok(()),
-            Some(found) => Err(damaged(&self.show(object), &format!("has {found} bytes instead of {bytes}"))),
-            None => Err(damaged(&self.show(object), "is missing")),
+        Ok(sizes)
+    }
+
+    /// Checks that all files of a backup exist, with their sizes.
+    pub fn check_files(&self, manifest: &Manifest) -> Result<()> {
+        let sizes = self.sizes(manifest)?;
+        let flawed =
+            manifest.files().find_map(|file| Some(damaged(&self.show(&file.object), &file.flaw(&sizes)?)));
+        flawed.map_or(Ok(()), Err)
+    }
+
+    /// Marks the `corrupt` ones of these files, so that the next backup uploads them again, and unmarks repaired ones.
+    pub fn mark_corrupt(&self, files: &[Entry], corrupt: &[&Entry]) -> Result<()> {
+        let sizes = self.list(FILES)?;
+        files.iter().filter(|file| manifest::is_object(&file.object)).try_for_each(|file| {
+            let marker = file.corruption_marker();
+            match (corrupt.contains(&file), sizes.contains_key(&marker)) {
+                (true, false) => self.put(&marker, Bytes::new()),
+                (false, true) => self.delete(&marker),
+                (true, true) | (false, false) => Ok(()),
+            }
         })
     }
 
     /// Describes each backup: its id, time, state, nodes and size.
     pub fn describe(&self) -> Result<Vec<Vec<String>>> {
-        let row = |id: &str, manifest: Result<Manifest>| match manifest {
+        let row = |id: &str, manifest: Result<Manifest>, sizes: &BTreeMap<String, u64>| match manifest {
             Ok(manifest) => {
-                let state = if manifest.is_incomplete { "INCOMPLETE" } else { "complete" };
+                let state =
+                    match (manifest.files().all(|file| file.seems_intact(sizes)), manifest.is_incomplete) {
+                        (false, _) => "DAMAGED",
+                        (true, true) => "INCOMPLETE",
+                        (true, false) => "complete",
+                    };
                 let nodes = klamm_command::join(manifest.nodes.iter().map(|node| node.id), ",");
                 let size = HumanBytes(manifest.bytes()).to_string();
                 Ok(vec![id.to_owned(), manifest.created, state.to_owned(), nodes, size])
@@ -205,8 +227,11 @@ impl Repository {
         };
         let ids = self.ids()?;
         if ids.is_empty() {
-            return Ok(vec![row("-", Ok(self.choose(None)?))?]);
+            let manifest = self.choose(None)?;
+            let sizes = self.sizes(&manifest)?;
+            return Ok(vec![row("-", Ok(manifest), &sizes)?]);
         }
-        ids.iter().map(|id| row(id, self.manifest(id))).collect()
+        let sizes = self.list(FILES)?;
+        ids.iter().map(|id| row(id, self.manifest(id), &sizes)).collect()
     }
 }

@@ -146,7 +146,13 @@ fn open_backup(
     for node in &manifest.nodes {
         let temporary = scratch.join(node_directory(node.id));
         let place = if opened.is_empty() { first } else { (&*temporary, Placement::Temporary) };
-        let recovery = source::open(repository, &manifest.cluster_id, node, place, &stage)?;
+        let corrupt = source::fetch(repository, node, place, &stage)?;
+        source::refuse_corrupt(
+            repository,
+            &corrupt,
+            "After klamm backup --verify, later backups do not reuse it",
+        )?;
+        let recovery = source::open(repository, &manifest.cluster_id, node, place.0)?;
         censuses.push(Census::of_checkpoint(node, &recovery)?);
         opened.push(recovery);
     }

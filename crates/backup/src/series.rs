@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::error::{BackupError, Result, at, failed};
-use crate::manifest::{self, Entry, FILES, FORMAT, Manifest};
+use crate::manifest::{self, CORRUPT, Entry, FILES, FORMAT, Manifest};
 use crate::repository::{MANIFESTS, NEWEST, Repository, UNFINISHED, manifest_name};
 use crate::{layout, parallel, target};
 use klamm_base::process::private;
@@ -61,11 +61,12 @@ impl Contents {
         }
         leftovers(repository)?;
         let (mut contents, sizes) = (Self::default(), repository.list(FILES)?);
-        let exists = |entry: &Entry| {
-            manifest::is_object(&entry.object) && sizes.get(&entry.object) == Some(&entry.bytes)
-        };
+        let exists = |entry: &Entry| manifest::is_object(&entry.object) && entry.seems_intact(&sizes);
         if let Some(id) = ids.last() {
-            let Manifest { nodes, identities, .. } = kept_manifest(repository, id)?;
+            // A corrupt manifest must not stop the backups while its copy is intact.
+            let Manifest { nodes, identities, .. } = kept_manifest(repository, id).or_else(|error| {
+                repository.only_manifest().ok().flatten().filter(|copy| copy.format == FORMAT).ok_or(error)
+            })?;
             contents.identities = identities;
             contents.nodes = nodes.iter().map(|node| node.id).collect();
             nodes
@@ -108,7 +109,7 @@ impl Contents {
 fn kept_manifest(repository: &Repository, id: &str) -> Result<Manifest> {
     match repository.manifest(id) {
         Err(BackupError::Failed(problem)) => {
-            failed(format!("{problem}. To continue the backups without this one, delete that manifest"))
+            failed(format!("{problem}. To give up this backup, delete that manifest"))
         }
         other => other,
     }
@@ -215,7 +216,7 @@ impl<'a> Run<'a> {
     pub fn prune(&self, keep: Option<usize>) -> Result<usize> {
         let repository = self.repository;
         let files = repository.runtime.block_on(repository.bucket()?.list_written(FILES))?;
-        let (mut used, mut expired, mut has_complete) = (HashSet::new(), Vec::new(), false);
+        let (mut used, mut expired, mut has_complete) = (HashSet::<String>::new(), Vec::new(), false);
         for (rank, id) in repository.ids()?.into_iter().rev().enumerate() {
             let is_recent = keep.is_none_or(|keep| rank < keep);
             let manifest =
@@ -234,7 +235,8 @@ impl<'a> Run<'a> {
         expired.iter().rev().try_for_each(|id| repository.delete(&manifest_name(id)))?;
         repository.delete(UNFINISHED)?;
         self.check_owner()?;
-        let unused = files.into_keys().filter(|name| manifest::is_object(name) && !used.contains(name));
+        let is_used = |name: &str| used.contains(name.strip_suffix(CORRUPT).unwrap_or(name));
+        let unused = files.into_keys().filter(|name| manifest::is_object(name) && !is_used(name));
         parallel::map(unused.collect(), parallel::TRANSFERS, |name| repository.delete(&name))?;
         Ok(expired.len())
     }

@@ -1,4 +1,4 @@
-//! Opens the checkpoints in a backup, which is only read.
+//! Opens and verifies the checkpoints in a backup.
 
 use std::fs;
 use std::io::Write as _;
@@ -40,29 +40,49 @@ pub(crate) fn scratch<'a>(
     room::scratch(&std::env::temp_dir(), sizes.fold(0, u64::saturating_add))
 }
 
-/// Makes `to` a data directory with a node's checkpoint, verifies the checksum of every file, and opens it.
-pub(crate) fn open(
+/// Makes `to` a data directory with a node's checkpoint. Returns the files that do not match their checksums.
+pub(crate) fn fetch<'a>(
     repository: &Repository,
-    cluster_id: &str,
-    node: &Node,
+    node: &'a Node,
     (to, placement): (&Path, Placement),
     stage: &Stage<'_>,
-) -> Result<Recovery> {
+) -> Result<Vec<&'a Entry>> {
     layout::create(to).map_err(at(to))?;
-    parallel::map(node.files.iter().collect(), parallel::TRANSFERS, |entry| {
+    let are_intact = parallel::map(node.files.iter().collect(), parallel::TRANSFERS, |entry| {
         let to = to.join(&entry.path);
         let is_linked = placement == Placement::Temporary && layout::is_immutable(&entry.path);
         if let Some(directory) = repository.directory.as_ref().filter(|_| is_linked) {
-            read(repository, entry, stage, |_| Ok(()))?;
             let from = std::path::absolute(directory.join(&entry.object)).map_err(at(directory))?;
             #[expect(deprecated, reason = "its replacement is specific to the operating system")]
-            return fs::soft_link(from, &to).map_err(at(&to));
+            fs::soft_link(from, &to).map_err(at(&to))?;
+            return read(repository, entry, stage, |_| Ok(()));
         }
         let mut file = private::create_file(&to).map_err(at(&to))?;
-        read(repository, entry, stage, |chunk| file.write_all(chunk).map_err(at(&to)))?;
-        if placement == Placement::Lasting { file.sync_all().map_err(at(&to)) } else { Ok(()) }
+        let is_intact = read(repository, entry, stage, |chunk| file.write_all(chunk).map_err(at(&to)))?;
+        if placement == Placement::Lasting {
+            file.sync_all().map_err(at(&to))?;
+        }
+        Ok(is_intact)
     })?;
     layout::sync(to).map_err(at(to))?;
+    Ok(node
+        .files
+        .iter()
+        .zip(are_intact)
+        .filter_map(|(file, is_intact)| (!is_intact).then_some(file))
+        .collect())
+}
+
+/// Fails if there is a corrupt file. `advice` is for the backups of a cluster that still runs.
+pub(crate) fn refuse_corrupt(repository: &Repository, corrupt: &[&Entry], advice: &str) -> Result<()> {
+    let Some((first, others)) = corrupt.split_first() else { return Ok(()) };
+    let others =
+        if others.is_empty() { String::new() } else { format!(", nor do {} more files", others.len()) };
+    Err(damaged(&repository.show(&first.object), &format!("does not match its checksum{others}. {advice}")))
+}
+
+/// Opens a fetched checkpoint.
+pub(crate) fn open(repository: &Repository, cluster_id: &str, node: &Node, to: &Path) -> Result<Recovery> {
     let recovery = Recovery::examine(to, &Controllers::ThisNode)?;
     let (store, shown) = (recovery.logs().store(), format!("node {} in {}", node.id, repository.shown));
     let found = store.properties();
@@ -78,12 +98,13 @@ pub(crate) fn open(
     Ok(recovery)
 }
 
+/// Returns true if the file matches its checksum.
 fn read(
     repository: &Repository,
     entry: &Entry,
     stage: &Stage<'_>,
     mut visit: impl FnMut(&[u8]) -> Result<()>,
-) -> Result<()> {
+) -> Result<bool> {
     let (mut checksum, mut position) = (Checksum::new(), 0);
     while position < entry.bytes {
         let end = entry.bytes.min(position + stage.chunk_bytes() * RANGE_CHUNKS);
@@ -94,12 +115,7 @@ fn read(
         stage.advance(end - position)?;
         position = end;
     }
-    if checksum.text().eq_ignore_ascii_case(&entry.sha256) {
-        return Ok(());
-    }
-    let problem =
-        "does not match its checksum. Delete it, so that the next backup of the cluster uploads it again";
-    Err(damaged(&repository.show(&entry.object), problem))
+    Ok(checksum.text().eq_ignore_ascii_case(&entry.sha256))
 }
 
 /// Opens each checkpoint as a restore does, and reads every value. RocksDB's checksums are as old as the data, so they also
@@ -108,9 +124,18 @@ pub(crate) fn verify(repository: &Repository, manifest: &Manifest, pace: Pace<'_
     repository.check_files(manifest)?;
     let of_node = |node: &Node| {
         let scratch = scratch(repository, [node].into_iter())?;
-        let place = (&*scratch.path().join(node_directory(node.id)), Placement::Temporary);
-        let opened =
-            open(repository, &manifest.cluster_id, node, place, &pace.stage("read back", node.bytes()))?;
+        let to = scratch.path().join(node_directory(node.id));
+        let corrupt =
+            fetch(repository, node, (&to, Placement::Temporary), &pace.stage("read back", node.bytes()))?;
+        // Read-only credentials suffice for a verification.
+        let advice = match repository.mark_corrupt(&node.files, &corrupt) {
+            Ok(()) => "Run klamm backup now: it does not reuse corrupt files".to_owned(),
+            Err(error) => {
+                format!("Delete it, or later backups reuse it, as it could not be marked ({error})")
+            }
+        };
+        refuse_corrupt(repository, &corrupt, &advice)?;
+        let opened = open(repository, &manifest.cluster_id, node, &to)?;
         let stage = pace.stage("verified", node.bytes());
         opened.logs().store().verify(|bytes| stage.advance(bytes as u64))?;
         Ok(Census::of_checkpoint(node, &opened)?)
@@ -122,5 +147,11 @@ pub(crate) fn verify(repository: &Repository, manifest: &Manifest, pace: Pace<'_
         ))),
         other => other,
     };
-    manifest.nodes.iter().map(explained).collect()
+    // The corrupt files of later nodes must be marked too.
+    let mut results = Vec::new();
+    for node in &manifest.nodes {
+        pace.check()?;
+        results.push(explained(node));
+    }
+    results.into_iter().collect()
 }

@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::pace::Pace;
 use crate::repair::PartitionKey;
 use crate::retention::Oldest;
-use klamm_base::types::{LeaderEpoch, Offset, kafka_id};
+use klamm_base::types::{LeaderEpoch, Offset, TopicIdPartition, kafka_id};
 use klamm_log::RemoteStart;
 use klamm_metadata::Image;
 use klamm_remote::bucket::{Bucket, Found};
@@ -44,14 +44,19 @@ pub(crate) fn find_logs(
     pace: Pace<'_>,
 ) -> Result<TieredLogs> {
     let mut segments = BTreeMap::<PartitionKey, Vec<Found>>::new();
-    for found in runtime.block_on(bucket.all_segments())? {
+    let tiered = || image.topics.iter().filter(|topic| image.is_tiered(&topic.name));
+    let known = tiered().flat_map(|topic| {
+        (0..topic.partition_count())
+            .map(|partition| (&*topic.name, TopicIdPartition { topic_id: topic.id, partition }))
+    });
+    for found in runtime.block_on(bucket.all_segments(&Vec::from_iter(known)))? {
         segments
             .entry((found.segment.partition.topic_id, found.segment.partition.partition))
             .or_default()
             .push(found);
     }
     let mut logs = BTreeMap::new();
-    for topic in image.topics.iter().filter(|topic| image.is_tiered(&topic.name)) {
+    for topic in tiered() {
         for (number, partition) in topic.partitions() {
             pace.check()?;
             let id = kafka_id(topic.id);

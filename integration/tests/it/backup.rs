@@ -236,6 +236,16 @@ fn a_cluster_comes_back_as_one_node_that_can_grow() {
 }
 
 #[test]
+fn a_backup_waits_until_a_frozen_broker_is_fenced() {
+    let mut cluster = Cluster::start(Layout::three(Kind::Klamm, Voters::Fixed).quick());
+    cluster.routes().create_topic(TOPIC, 3, 3, &[]);
+    cluster.await_all_in_sync();
+    cluster.freeze(3);
+    let backup = format!("backup copy --bootstrap-server {}", cluster.node(1).address());
+    run(cluster.scratch(), &backup).contains("is complete").lacks("Node 3");
+}
+
+#[test]
 fn a_node_without_its_quorum_is_not_backed_up_as_complete() {
     let mut cluster = Cluster::start(Layout::three(Kind::Klamm, Voters::Fixed).quick());
     let (here, address) = (cluster.scratch().to_owned(), cluster.node(1).address());

@@ -167,3 +167,34 @@ fn a_new_cluster_with_the_same_id_cannot_add_to_the_backups_of_the_lost_one() {
     );
     assert!(contents(&lost.path("backup")) == before);
 }
+
+#[test]
+fn files_that_fail_verification_are_copied_again() {
+    let running = Running::new();
+    (0..3).for_each(|fill| add_blob_file(&running, fill));
+    running.backup(FREELY).unwrap();
+    let repository = running.repository();
+    let first = repository.choose(None).unwrap();
+    let mut large = contents(&running.path("backup/files"));
+    large.retain(|_, bytes| bytes.len() >= LARGE);
+    large.iter().take(2).for_each(|(path, bytes)| fs::write(path, vec![7; bytes.len()]).unwrap());
+    assert_fails(source::verify(&repository, &first, FREELY), "nor do 1 more files");
+    assert_eq!(downloads(&running), 2);
+    running.restore(FREELY).unwrap();
+    let states = || Vec::from_iter(repository.describe().unwrap().into_iter().map(|row| row[2].clone()));
+    assert_eq!(states(), ["DAMAGED", "complete"]);
+    large.iter().for_each(|(path, bytes)| fs::write(path, bytes).unwrap());
+    source::verify(&repository, &first, FREELY).unwrap();
+    assert_eq!(states(), ["complete", "complete"]);
+}
+
+#[test]
+fn an_unreadable_newest_manifest_does_not_stop_the_backups() {
+    let running = Running::new();
+    add_blob_file(&running, 0);
+    running.backup(FREELY).unwrap();
+    let newest = running.repository().ids().unwrap().remove(0);
+    fs::write(running.path("backup/manifests").join(newest + ".json"), "{").unwrap();
+    assert_eq!(downloads(&running), 0);
+    running.restore(FREELY).unwrap();
+}

@@ -297,28 +297,37 @@ impl Bucket {
         self.segments_in(&self.directory_of(topic, partition), is_known).await
     }
 
-    /// Finds the segments of all partitions.
+    /// Finds the segments of all partitions, or only of the `known` ones if a foreign key prevents that.
     ///
     /// # Errors
     /// A request fails, or a manifest is invalid.
-    pub async fn all_segments(&self) -> Result<Vec<Found>, RemoteError> {
-        let directories = self.topic_directories().await?;
+    pub async fn all_segments(&self, known: &[(&str, TopicIdPartition)]) -> Result<Vec<Found>, RemoteError> {
+        let directories = self.topic_directories().await?.unwrap_or_else(|| {
+            known.iter().map(|(topic, partition)| self.directory_of(topic, *partition)).collect()
+        });
         let listings: Vec<_> = directories.iter().map(|name| self.segments_in(name, |_| false)).collect();
         stream::iter(listings).buffered(LISTINGS).try_concat().await
     }
 
     /// Lists the directories that are named after a topic and its id. Others may be unreadable, or have invalid names in them.
-    pub(crate) async fn topic_directories(&self) -> Result<BTreeSet<String>, RemoteError> {
+    /// `None` if `object_store` rejects the listing for a key such as `PREFIX//a`.
+    pub(crate) async fn topic_directories(&self) -> Result<Option<BTreeSet<String>>, RemoteError> {
         // The prefix of Aiven's plugin may end within a name.
         let parent =
             self.path(&format!("/{}", self.prefix.rsplit_once('/').map_or("", |(parent, _)| parent)))?;
-        let listed = self.timed(self.store.list_with_delimiter(Some(&parent))).await?;
+        let listing = async {
+            match self.store.list_with_delimiter(Some(&parent)).await {
+                Err(object_store::Error::InvalidPath { .. }) => Ok(None),
+                listed => listed.map(Some),
+            }
+        };
+        let Some(listed) = self.timed(listing).await? else { return Ok(None) };
         // A store that ignores the delimiter must not seem empty.
         let paths = listed.common_prefixes.iter().chain(listed.objects.iter().map(|object| &object.location));
         let names = paths.filter_map(|path| path.as_ref().strip_prefix(&self.prefix)?.split('/').next());
         let has_id =
             |name: &&str| name.match_indices('-').any(|(at, _)| parse_kafka_id(&name[at + 1..]).is_some());
-        Ok(names.filter(has_id).map(str::to_owned).collect())
+        Ok(Some(names.filter(has_id).map(str::to_owned).collect()))
     }
 
     async fn segments_in(

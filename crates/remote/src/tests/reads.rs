@@ -124,5 +124,5 @@ async fn an_emptied_object_is_not_taken_for_an_empty_segment() {
     world.journal.views.lock().clear();
     assert_eq!(world.round().await, Some(Ok(())));
     assert!(world.reader().await.window(0, 1_000, false).await.is_err());
-    assert!(!world.tier.bucket.all_segments().await.unwrap()[0].has_batches);
+    assert!(!world.tier.bucket.all_segments(&[]).await.unwrap()[0].has_batches);
 }

@@ -149,7 +149,20 @@ async fn a_restore_lists_only_the_directories_of_topics() {
         (false, false) => (403, ""),
     })
     .await;
-    assert!(mock.bucket(as_broker, KEYS).all_segments().await.unwrap().is_empty());
+    assert!(mock.bucket(as_broker, KEYS).all_segments(&[]).await.unwrap().is_empty());
+    assert_eq!(mock.take().len(), 2);
+}
+
+#[tokio::test]
+async fn a_restore_lists_the_known_partitions_if_a_foreign_key_is_invalid() {
+    let mock = Mock::start(|head| match (head.contains("delimiter="), head.contains("prefix=p%2fa-")) {
+        (true, _) => (200, "<R><CommonPrefixes><Prefix>p//</Prefix></CommonPrefixes></R>"),
+        (false, true) => (200, "<R></R>"),
+        (false, false) => (403, ""),
+    })
+    .await;
+    let partition = klamm_base::types::TopicIdPartition { topic_id: uuid::Uuid::from_u128(7), partition: 0 };
+    assert!(mock.bucket(as_broker, KEYS).all_segments(&[("a", partition)]).await.unwrap().is_empty());
     assert_eq!(mock.take().len(), 2);
 }
 
