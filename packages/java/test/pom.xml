@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- A project that uses the packaged jar, as a user's does. scripts/package-java.sh runs it outside the checkout. -->
+<!-- A project that uses the packaged jars, as a user's does. scripts/package-java.sh runs it outside the checkout. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>dev.klamm.test</groupId>
@@ -8,13 +8,17 @@
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
+    <boot.version>3.5.8</boot.version>
+    <starter.group>org.springframework.kafka</starter.group>
+    <starter.name>spring-kafka</starter.name>
+    <lint>all,-processing,-classfile</lint>
   </properties>
   <dependencyManagement>
     <dependencies>
       <dependency>
         <groupId>org.springframework.boot</groupId>
         <artifactId>spring-boot-dependencies</artifactId>
-        <version>3.5.8</version>
+        <version>${boot.version}</version>
         <type>pom</type>
         <scope>import</scope>
       </dependency>
@@ -23,13 +27,13 @@
   <dependencies>
     <dependency>
       <groupId>dev.klamm</groupId>
-      <artifactId>klamm</artifactId>
+      <artifactId>klamm-spring</artifactId>
       <version>${klamm.version}</version>
       <scope>test</scope>
     </dependency>
     <dependency>
-      <groupId>org.springframework.kafka</groupId>
-      <artifactId>spring-kafka</artifactId>
+      <groupId>${starter.group}</groupId>
+      <artifactId>${starter.name}</artifactId>
       <scope>test</scope>
     </dependency>
     <dependency>
@@ -60,7 +64,7 @@
         <version>3.13.0</version>
         <configuration>
           <compilerArgs>
-            <arg>-Xlint:all,-processing,-classfile</arg>
+            <arg>-Xlint:${lint}</arg>
             <arg>-Werror</arg>
           </compilerArgs>
         </configuration>
@@ -68,6 +72,9 @@
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.5.2</version>
+        <configuration>
+          <argLine>-XX:TieredStopAtLevel=1</argLine>
+        </configuration>
       </plugin>
     </plugins>
   </build>

@@ -7,6 +7,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.time.Instant;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -16,6 +17,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 
 /**
  * A Kafka broker in a process of its own. It exits with this JVM, even if that is killed.
@@ -31,6 +33,7 @@ public final class Klamm implements AutoCloseable {
     public static final String SCHEMA_REGISTRY_URL = "klamm.schema-registry-url";
 
     private static final Pattern READY = Pattern.compile("klamm ready: kafka=(\\S+)(?: admin=(\\S+))?(?: schema-registry=(\\S+))?.*");
+    private static final String WARNING = "klamm warning: ";
     private static final long START_TIMEOUT_SECONDS = 60;
     private static final long STOP_TIMEOUT_SECONDS = 30;
 
@@ -51,6 +54,11 @@ public final class Klamm implements AutoCloseable {
     /** Starts a broker on a free port, with data that is removed when it stops. */
     public static Klamm start() {
         return with().start();
+    }
+
+    /** Returns false if the class path has no klamm program for this platform, and KLAMM_BIN names none. */
+    public static boolean hasProgram() {
+        return Program.exists();
     }
 
     /** Returns a builder for a broker with other settings than the defaults. */
@@ -113,6 +121,19 @@ public final class Klamm implements AutoCloseable {
         return log.text();
     }
 
+    /** Returns true until the process of the broker has exited. */
+    public boolean isRunning() {
+        return process.isAlive();
+    }
+
+    /** Stops the broker after it has handed its partitions to the other nodes of its cluster. */
+    public void shutDown() {
+        // Process.destroy also closes standard input, at which the broker exits at once.
+        process.toHandle().destroy();
+        process.onExit().join();
+        close();
+    }
+
     /** Stops the broker. */
     @Override
     public void close() {
@@ -124,6 +145,8 @@ public final class Klamm implements AutoCloseable {
         // The broker then ignores the KAFKA_* variables of the application under test.
         builder.environment().merge("KLAMM_SHARED_ENVIRONMENT", "1", (given, on) -> given.isEmpty() ? on : given);
         builder.environment().merge("KLAMM_SCHEMA_REGISTRY", "on-demand", (given, usual) -> given.isEmpty() ? usual : given);
+        // The broker then prefers `listeners` to --listen, prints warnings about its settings, and leaves the process group that gets Ctrl-C.
+        builder.environment().put("KLAMM_TEST_HELPER", "1");
         try {
             return builder.start();
         } catch (IOException error) {
@@ -159,9 +182,14 @@ public final class Klamm implements AutoCloseable {
             return argument("--topic", topic);
         }
 
-        /** Sets a key of the broker's configuration, such as {@code log.retention.ms}. */
+        /**
+         * Sets a key of the broker's configuration, such as {@code log.retention.ms} or {@code listeners}. A collection is a list
+         * of values. An unknown key gives a warning on standard error.
+         */
         public Builder config(String key, Object value) {
-            return argument("--override", key + "=" + value);
+            Object text = value instanceof Collection
+                ? ((Collection<?>) value).stream().map(String::valueOf).collect(Collectors.joining(",")) : value;
+            return argument("--override", key + "=" + text);
         }
 
         /** Sets several keys of the broker's configuration. */
@@ -176,7 +204,7 @@ public final class Klamm implements AutoCloseable {
             return this;
         }
 
-        /** Sets the port for clients; the default is a free one. */
+        /** Sets the port for clients; the default is a free one. If {@code listeners} is set, one of them must have it. */
         public Builder port(int port) {
             this.port = port;
             return this;
@@ -228,6 +256,8 @@ public final class Klamm implements AutoCloseable {
                 Matcher matcher = READY.matcher(line);
                 if (matcher.matches()) {
                     ready.complete(matcher);
+                } else if (line.startsWith(WARNING)) {
+                    System.err.println(line);
                 }
             });
             try {

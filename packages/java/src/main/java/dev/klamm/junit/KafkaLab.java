@@ -43,7 +43,10 @@ public final class KafkaLab implements AutoCloseable {
         Map<String, String> config = new LinkedHashMap<>();
         for (String pair : wishes.config()) {
             String[] parts = pair.split("=", 2);
-            config.put(parts[0], parts.length > 1 ? parts[1] : "");
+            if (parts.length < 2) {
+                throw new IllegalArgumentException("config \"" + pair + "\" of @KlammTest has no value: write key=value");
+            }
+            config.put(parts[0].strip(), parts[1].strip());
         }
         Map<String, Object> plan = new LinkedHashMap<>(Map.of("topics", List.of(wishes.topics()), "config", config, "keep", isKept));
         if (wishes.nodes() != 0) {
@@ -57,8 +60,12 @@ public final class KafkaLab implements AutoCloseable {
             String made = send(connection, "POST", "/lab/clusters", Json.write(plan));
             name = field(made, "name");
             bootstrapServers = field(made, "bootstrap_servers");
-            // The lab of an older klamm has none.
-            schemaRegistryUrl = Objects.toString(((Map<?, ?>) Json.parse(made)).get("schema_registry_url"), "");
+            // The lab of an older klamm has neither of these fields.
+            Map<?, ?> fields = (Map<?, ?>) Json.parse(made);
+            schemaRegistryUrl = Objects.toString(fields.get("schema_registry_url"), "");
+            if (fields.containsKey("warnings")) {
+                ((List<?>) fields.get("warnings")).forEach(warning -> System.err.println("klamm warning: " + warning));
+            }
         } catch (IOException error) {
             throw new UncheckedIOException("cannot use the lab at " + url, error);
         }

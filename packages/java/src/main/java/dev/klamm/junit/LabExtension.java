@@ -18,8 +18,8 @@ final class LabExtension implements ParameterResolver, BeforeEachCallback, After
     /** Name of a class that is there only for those who use it. */
     private static final String SPRING = "org.springframework.test.context.junit.jupiter.SpringExtension";
 
-    /** Ends a cluster after its test. */
-    private static final class Held implements CloseableResource {
+    /** Ends a cluster after its test. JUnit 5.13 and newer expect the second interface. */
+    private static final class Held implements CloseableResource, AutoCloseable {
         private final KafkaLab cluster;
 
         Held(KafkaLab cluster) {

@@ -4,14 +4,11 @@ import dev.klamm.Klamm;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.stream.Collectors;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.ParameterContext;
 import org.springframework.beans.factory.support.DefaultListableBeanFactory;
 import org.springframework.context.ConfigurableApplicationContext;
-import org.springframework.context.Lifecycle;
 import org.springframework.core.env.MapPropertySource;
-import org.springframework.kafka.config.KafkaListenerEndpointRegistry;
 import org.springframework.test.context.ContextConfigurationAttributes;
 import org.springframework.test.context.ContextCustomizer;
 import org.springframework.test.context.ContextCustomizerFactory;
@@ -25,17 +22,15 @@ final class SpringCluster implements ContextCustomizerFactory {
     private static final boolean HAS_LISTENERS =
         ClassUtils.isPresent("org.springframework.kafka.config.KafkaListenerEndpointRegistry", SpringCluster.class.getClassLoader());
 
-    /**
-     * Puts the cluster back to the state that it had when the application context was ready. Listeners stop for that: they would read on
-     * before they are back in their groups, and then handle the same records again.
-     */
+    /** Puts the cluster back to the state that it had when the application context was ready. */
     static void begin(ExtensionContext test) {
         of(test).ifPresent(cluster -> {
             cluster.calm();
-            List<? extends Lifecycle> listeners = HAS_LISTENERS ? Listeners.running(test) : List.of();
-            listeners.forEach(Lifecycle::stop);
-            cluster.goBack();
-            listeners.forEach(Lifecycle::start);
+            if (HAS_LISTENERS) {
+                Listeners.reset(SpringExtension.getApplicationContext(test), cluster);
+            } else {
+                cluster.goBack();
+            }
         });
     }
 
@@ -53,16 +48,6 @@ final class SpringCluster implements ContextCustomizerFactory {
     public ContextCustomizer createContextCustomizer(Class<?> test, List<ContextConfigurationAttributes> attributes) {
         KlammTest wishes = TestContextAnnotationUtils.findMergedAnnotation(test, KlammTest.class);
         return wishes == null ? null : new Customizer(wishes);
-    }
-
-    /** Separates what needs spring-kafka, which not every application has. */
-    private static final class Listeners {
-        static List<? extends Lifecycle> running(ExtensionContext test) {
-            return SpringExtension.getApplicationContext(test).getBeanProvider(KafkaListenerEndpointRegistry.class).stream()
-                .flatMap(registry -> registry.getAllListenerContainers().stream())
-                .filter(Lifecycle::isRunning)
-                .collect(Collectors.toList());
-        }
     }
 
     /** Contexts with equal customizers are shared between tests, and so is their cluster. */

@@ -12,6 +12,7 @@ import org.springframework.kafka.test.EmbeddedKafkaBroker;
 
 /**
  * Starts klamm for a test class, in place of the annotation of the same name in spring-kafka-test: change the import.
+ * With the artifact {@code dev.klamm:klamm-spring}, Spring's own annotation starts klamm, and this one is not needed.
  *
  * <p>The attributes, the properties {@code spring.kafka.bootstrap-servers} and {@code spring.embedded.kafka.brokers}, and the
  * {@link EmbeddedKafkaBroker} as a bean or a parameter are the same. The property {@code klamm.schema-registry-url} has the
@@ -54,4 +55,16 @@ public @interface EmbeddedKafka {
 
     /** Seconds to wait for the creation of topics. */
     int adminTimeout() default EmbeddedKafkaBroker.DEFAULT_ADMIN_TIMEOUT;
+
+    /** Has no effect: klamm stores its own metadata, as Kafka does with KRaft. */
+    boolean kraft() default false;
+
+    /** A port other than 0 gives a warning, as no ZooKeeper runs. */
+    int zookeeperPort() default 0;
+
+    /** Has no effect, as no ZooKeeper runs. */
+    int zkConnectionTimeout() default 18_000;
+
+    /** Has no effect, as no ZooKeeper runs. */
+    int zkSessionTimeout() default 18_000;
 }

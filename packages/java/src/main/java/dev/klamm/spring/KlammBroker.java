@@ -5,7 +5,6 @@ import java.io.IOException;
 import java.io.StringReader;
 import java.io.UncheckedIOException;
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
 import java.util.HashMap;
@@ -15,13 +14,14 @@ import java.util.List;
 import java.util.Map;
 import java.util.Properties;
 import java.util.Set;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.Function;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
-import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.AdminClient;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.Consumer;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
@@ -33,15 +33,16 @@ import org.springframework.core.io.support.PathMatchingResourcePatternResolver;
 import org.springframework.core.io.support.PropertiesLoaderUtils;
 import org.springframework.kafka.test.EmbeddedKafkaBroker;
 
-/** One or several brokers behind the interface that tests with spring-kafka-test use. */
-public final class KlammBroker implements EmbeddedKafkaBroker {
+/** One or several brokers behind the interface that tests with spring-kafka-test use. Their ids start at 0. */
+public class KlammBroker implements EmbeddedKafkaBroker {
     private static final Duration ASSIGNMENT_TIMEOUT = Duration.ofMinutes(1);
 
     private final int count;
     private final int partitions;
     private final Set<String> topics;
-    private final Map<String, String> config = new LinkedHashMap<>();
-    private final List<Klamm> brokers = new ArrayList<>();
+    private final Map<String, Object> config = new LinkedHashMap<>();
+    private final Map<String, String> published = new HashMap<>();
+    private final List<Klamm> brokers = new CopyOnWriteArrayList<>();
     private int[] ports = {};
     private int adminTimeoutSeconds = DEFAULT_ADMIN_TIMEOUT;
     private String brokerListProperty = "spring.kafka.bootstrap-servers";
@@ -50,12 +51,7 @@ public final class KlammBroker implements EmbeddedKafkaBroker {
     public KlammBroker(int count, int partitions, String... topics) {
         this.count = count;
         this.partitions = partitions;
-        this.topics = new HashSet<>(Arrays.asList(topics));
-        String replicas = String.valueOf(Math.min(3, count));
-        config.put("num.partitions", String.valueOf(partitions));
-        config.put("group.initial.rebalance.delay.ms", "0");
-        config.put("offsets.topic.replication.factor", replicas);
-        config.put("transaction.state.log.replication.factor", replicas);
+        this.topics = new HashSet<>(topics == null ? List.of() : Arrays.asList(topics));
     }
 
     static KlammBroker start(EmbeddedKafka settings, Function<String, String> placeholders) {
@@ -75,6 +71,7 @@ public final class KlammBroker implements EmbeddedKafkaBroker {
         } catch (IOException error) {
             throw new UncheckedIOException("cannot read the broker properties of @EmbeddedKafka", error);
         }
+        warnOfZooKeeper(settings.zookeeperPort());
         broker.kafkaPorts(settings.ports()).adminTimeout(settings.adminTimeout());
         if (!settings.bootstrapServersProperty().isBlank()) {
             broker.brokerListProperty(settings.bootstrapServersProperty());
@@ -88,30 +85,100 @@ public final class KlammBroker implements EmbeddedKafkaBroker {
     }
 
     @Override
-    public void afterPropertiesSet() {
-        if (!brokers.isEmpty()) {
+    public synchronized void afterPropertiesSet() {
+        if (isStarted()) {
             return;
+        }
+        if (ports.length > count) {
+            throw new IllegalArgumentException("there are more ports than brokers: " + Arrays.toString(ports) + " for " + count);
         }
         try {
             for (int index = 0; index < count; index++) {
-                Klamm.Builder builder = Klamm.with().config(config).port(index < ports.length ? ports[index] : 0);
-                if (index > 0) {
-                    builder.join(brokers.get(0));
-                }
-                brokers.add(builder.start());
+                brokers.add(builder(index).start());
             }
-            addTopics(topics.toArray(String[]::new));
+            if (!topics.isEmpty()) {
+                addTopics(topics.toArray(String[]::new));
+            }
         } catch (RuntimeException error) {
             destroy();
             throw error;
         }
-        System.setProperty(brokerListProperty, getBrokersAsString());
-        System.setProperty(SPRING_EMBEDDED_KAFKA_BROKERS, getBrokersAsString());
-        System.setProperty(Klamm.SCHEMA_REGISTRY_URL, getSchemaRegistryUrl());
+        System.err.println("klamm: the embedded broker is klamm, at " + getBrokersAsString());
+        published.put(SPRING_EMBEDDED_KAFKA_BROKERS, getBrokersAsString());
+        published.put(Klamm.SCHEMA_REGISTRY_URL, getSchemaRegistryUrl());
+        String property = brokerListProperty == null ? System.getProperty(BROKER_LIST_PROPERTY) : brokerListProperty;
+        if (property != null) {
+            published.put(property, getBrokersAsString());
+        }
+        published.forEach(System::setProperty);
+    }
+
+    /** Returns the keys that hold unless the test sets them. */
+    protected Map<String, Object> defaults() {
+        int replicas = Math.min(3, count);
+        return new LinkedHashMap<>(Map.of("num.partitions", partitions, "group.initial.rebalance.delay.ms", 0,
+            "offsets.topic.replication.factor", replicas, "transaction.state.log.replication.factor", replicas));
+    }
+
+    /** Returns the settings of a broker, whose id is its index unless the configuration has one. */
+    protected Klamm.Builder builder(int index) {
+        Map<String, Object> own = defaults();
+        own.putAll(config);
+        if (!own.containsKey("node.id") && !own.containsKey("broker.id")) {
+            own.put("node.id", index);
+        } else if (count > 1) {
+            throw new IllegalArgumentException(count + " brokers cannot have the same id: remove node.id and broker.id");
+        }
+        ListenerDefaults.apply(own, port(index));
+        Klamm.Builder builder = Klamm.with().config(own).port(port(index));
+        return index == 0 ? builder : builder.join(brokers.get(0));
+    }
+
+    /** Returns the port that a broker has had since its first start, or else the one that it is to get. */
+    protected final int port(int index) {
+        if (index < brokers.size()) {
+            String address = brokers.get(index).bootstrapServers();
+            return Integer.parseInt(address.substring(address.lastIndexOf(':') + 1));
+        }
+        return index < ports.length ? ports[index] : 0;
+    }
+
+    /** Returns the number of brokers. */
+    protected final int count() {
+        return count;
+    }
+
+    /** Returns true between {@link #afterPropertiesSet} and {@link #destroy}. */
+    protected final boolean isStarted() {
+        return !brokers.isEmpty();
+    }
+
+    /** Stops a broker in a controlled way, so that the others take over its partitions at once. */
+    protected final synchronized void stopBroker(int index) {
+        brokers.get(index).shutDown();
+    }
+
+    /** Starts a broker again at its port, unless it is running. It has its data only if {@link #builder} sets a directory. */
+    protected final synchronized void startBroker(int index) {
+        if (!brokers.get(index).isRunning()) {
+            brokers.set(index, builder(index).start());
+        }
+    }
+
+    /** Removes the system properties with the addresses, unless a later broker has set them to its own. */
+    protected final void clearSystemProperties() {
+        published.forEach(System.getProperties()::remove);
+    }
+
+    /** Warns that nothing listens on this port, unless it is 0. */
+    protected static void warnOfZooKeeper(int port) {
+        if (port != 0) {
+            System.err.println("klamm warning: nothing listens on the ZooKeeper port " + port + ", as klamm stores its own metadata");
+        }
     }
 
     @Override
-    public void destroy() {
+    public synchronized void destroy() {
         brokers.forEach(Klamm::close);
         brokers.clear();
     }
@@ -125,6 +192,12 @@ public final class KlammBroker implements EmbeddedKafkaBroker {
     @Override
     public EmbeddedKafkaBroker brokerProperties(Map<String, String> properties) {
         config.putAll(properties);
+        return this;
+    }
+
+    /** Sets one key of the brokers' configuration. */
+    public EmbeddedKafkaBroker brokerProperty(String property, Object value) {
+        config.put(property, value);
         return this;
     }
 
@@ -168,32 +241,53 @@ public final class KlammBroker implements EmbeddedKafkaBroker {
 
     @Override
     public void addTopics(String... topicsToAdd) {
-        addTopics(withDefaults(topicsToAdd));
+        check(create(withDefaults(topicsToAdd)));
     }
 
     @Override
     public void addTopics(NewTopic... topicsToAdd) {
-        addTopicsWithResults(topicsToAdd).forEach((topic, error) -> {
-            if (error != null) {
-                throw new KafkaException("cannot create the topic " + topic, error);
-            }
-        });
+        check(addTopicsWithResults(topicsToAdd));
     }
 
     @Override
     public Map<String, Exception> addTopicsWithResults(String... topicsToAdd) {
-        return addTopicsWithResults(withDefaults(topicsToAdd));
+        return create(withDefaults(topicsToAdd));
     }
 
     @Override
     public Map<String, Exception> addTopicsWithResults(NewTopic... topicsToAdd) {
-        Map<String, Exception> results = new HashMap<>();
-        try (Admin admin = Admin.create(Map.of("bootstrap.servers", getBrokersAsString()))) {
-            admin.createTopics(Arrays.asList(topicsToAdd)).values()
-                .forEach((topic, created) -> results.put(topic, errorOf(created)));
+        return create(topicsToAdd);
+    }
+
+    /** Calls back with an admin client, and closes it afterwards. */
+    public void doWithAdmin(java.util.function.Consumer<AdminClient> callback) {
+        doWithAdminFunction(admin -> {
+            callback.accept(admin);
+            return null;
+        });
+    }
+
+    /** Calls back with an admin client, closes it, and returns the result. */
+    public <T> T doWithAdminFunction(Function<AdminClient, T> callback) {
+        try (AdminClient admin = AdminClient.create(Map.of("bootstrap.servers", getBrokersAsString()))) {
+            return callback.apply(admin);
         }
+    }
+
+    private Map<String, Exception> create(NewTopic... topicsToAdd) {
+        Map<String, Exception> results = new HashMap<>();
+        doWithAdmin(admin -> admin.createTopics(Arrays.asList(topicsToAdd)).values()
+            .forEach((topic, created) -> results.put(topic, errorOf(created))));
         topics.addAll(results.keySet());
         return results;
+    }
+
+    private static void check(Map<String, Exception> results) {
+        results.forEach((topic, error) -> {
+            if (error != null) {
+                throw new KafkaException("cannot create the topic " + topic + ": " + error, error);
+            }
+        });
     }
 
     private NewTopic[] withDefaults(String... names) {

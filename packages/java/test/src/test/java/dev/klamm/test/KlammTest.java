@@ -34,6 +34,13 @@ class KlammTest {
     }
 
     @Test
+    void aPortThatContradictsTheListenersIsRefused() {
+        var error = assertThrows(IllegalStateException.class,
+            () -> Klamm.with().config("listeners", List.of("PLAINTEXT://127.0.0.1:2", "SSL://127.0.0.1:3")).port(1).start());
+        assertTrue(error.getMessage().contains("contradicts"), error.getMessage());
+    }
+
+    @Test
     void anErrorShowsTheLog() {
         var error = assertThrows(IllegalStateException.class, () -> Klamm.with().config("num.partitions", "many").start());
         assertTrue(error.getMessage().contains("num.partitions"), error.getMessage());
