@@ -334,6 +334,11 @@ test-packages-debug: $(if $(KLAMM_BIN),,test-build) ## test-packages for Python,
 	strip -o $(TARGET_DIR)/klamm-stripped $(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm)
 	$(MAKE) test-packages PACKAGES="python node java" KLAMM_BIN=$(TARGET_DIR)/klamm-stripped
 
+.PHONY: test-spring
+test-spring: $(if $(KLAMM_BIN),,dist/klamm) ## The jars with Spring Boot 3.3 to 4, in Maven and in Gradle 8 or newer. BOOT_VERSIONS="3.5.16"
+	scripts/package-java.sh build
+	scripts/package-java.sh matrix
+
 .PHONY: test-release
 test-release: $(if $(KLAMM_BIN),,test-build) ## Test the GitHub action, and the publishing steps of a release against stand-ins
 	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/release/run test_action.py test_release.py

@@ -145,10 +145,14 @@ def test_java(machine: Machine, examples: list[Example]) -> None:
     machine.run("javac -d classes checkout/packages/java/src/main/java/dev/klamm/*.java")
     machine.run("install -D program classes/dev/klamm/linux-$(uname -m)/klamm")
     machine.run(f"jar --create --file dist/klamm-{VERSION}.jar -C classes .")
+    machine.run("ln -s checkout/packages packages")
+    machine.run(f"jar --create --file dist/klamm-spring-{VERSION}.jar -C packages/java/spring/src/main/resources .")
     shutil.copytree(CACHE / "repository", machine.path(".m2/repository"))
     machine.write(".m2/settings.xml", "<settings><offline>true</offline></settings>")
     machine.environment["MAVEN_OPTS"] = f"-Duser.home={machine.home} -XX:TieredStopAtLevel=1"
     machine.run(install)
+    spring = machine.path(f".m2/repository/dev/klamm/klamm-spring/{VERSION}/klamm-spring-{VERSION}.pom")
+    assert "<artifactId>klamm</artifactId>" in spring.read_text()
     machine.environment |= APPLICATION
     machine.write("Example.java", JAVA_FRAME.replace("$", snippet.use()))
     jar = f".m2/repository/dev/klamm/klamm/{VERSION}/klamm-{VERSION}.jar"
