@@ -4,9 +4,16 @@
 #   lint    runs the linters and type checkers on its files
 #   test    installs the built package outside the checkout and runs its main job
 # TARGET is the Rust triple of the program (default: this machine's). KLAMM_DIST names another directory than dist/.
+# release.conf has the owner and the URLs.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . scripts/apt.sh
+given_image="${IMAGE_REPOSITORY-}"
+# shellcheck source=/dev/null
+. scripts/release.conf
+IMAGE_REPOSITORY="${given_image:-$IMAGE_REPOSITORY}"
+[ -z "${GITHUB_REPOSITORY-}" ] || REPOSITORY_URL="${REPOSITORY_URL:-${GITHUB_SERVER_URL:-https://github.com}/$GITHUB_REPOSITORY}"
+export OWNER_NAME OWNER_EMAIL REPOSITORY_URL="${REPOSITORY_URL%/}"
 
 # shellcheck disable=SC2034 # the scripts use it
 VERSION="$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml | head -n 1)"
@@ -126,7 +133,7 @@ lint() { lint_files; }
 
 check_versions() {
   local file
-  for file in package.json packages/{python/pyproject.toml,node/package.json,java/pom.xml,helm/klamm/Chart.yaml}; do
+  for file in package.json packages/{python/pyproject.toml,node/package.json,java/{,spring/}pom.xml,helm/klamm/Chart.yaml}; do
     grep -qwF "$VERSION" "$file" || fail "$file has another version than Cargo.toml, which has $VERSION."
   done
 }

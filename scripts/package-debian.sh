@@ -18,7 +18,7 @@ build() {
 Package: klamm
 Version: $(echo "$VERSION" | tr - '~')
 Architecture: $DEBIAN_ARCH
-Maintainer: klamm maintainers <maintainers@klamm.invalid>
+Maintainer: ${OWNER_NAME:-unknown} <${OWNER_EMAIL:-unknown@klamm.invalid}>
 Section: net
 Priority: optional
 Depends: adduser
@@ -28,6 +28,7 @@ Description: Kafka-compatible broker in one program
  klamm, is configured by /etc/klamm/server.properties with the keys of Apache
  Kafka, and keeps its data in /var/lib/klamm.
 END
+  [ -z "$REPOSITORY_URL" ] || echo "Homepage: $REPOSITORY_URL" >>"$root/DEBIAN/control"
   chmod -R u=rwX,go=rX "$root"
   chmod 755 "$root/DEBIAN"/{preinst,postinst,prerm,postrm}
   # postinst gives it to the group klamm.

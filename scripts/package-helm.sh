@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# package-helm.sh build|lint|test   The Helm chart; see package-common.sh. IMAGE_REPOSITORY becomes the chart's default image.
+# package-helm.sh build|lint|test   The Helm chart; see package-common.sh. IMAGE_REPOSITORY of release.conf becomes the chart's default image.
 # The test installs and upgrades the chart on a Kubernetes API server, and runs its pods as processes. It needs root.
 . "$(dirname "$0")/package-common.sh"
 . scripts/conda.sh

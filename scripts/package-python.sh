@@ -14,7 +14,8 @@ build() {
   wheels | while IFS= read -r wheel; do rm "$wheel"; done
   write_notices "$WORK/notices"
   (cd packages/python && KLAMM_BIN="$PROGRAM" python3 -B -c 'import backend, sys
-backend.build_wheel(sys.argv[1], {"platform": sys.argv[2], "notices": sys.argv[3]})' "$DIST" "$PLATFORM" "$WORK/notices")
+backend.build_wheel(sys.argv[1], dict(setting.split("=", 1) for setting in sys.argv[2:]))' "$DIST" \
+    platform="$PLATFORM" notices="$WORK/notices" owner="$OWNER_NAME" email="$OWNER_EMAIL" url="$REPOSITORY_URL")
   wheels
 }
 

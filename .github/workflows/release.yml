@@ -1,4 +1,5 @@
-# Publishes a release for a tag such as v0.1.0. Started by hand on a branch, it only builds and tests. scripts/release.sh does the work.
+# Publishes a release for a tag such as v0.1.0. Started by hand on a branch, it only checks the secrets, builds and tests.
+# scripts/release.sh does the work.
 name: Release
 on:
   push:
@@ -11,6 +12,29 @@ permissions:
 concurrency: ${{ github.workflow }}-${{ github.ref }}
 
 jobs:
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: read
+      id-token: write
+      packages: read
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: scripts/release.sh check
+        env:
+          GH_TOKEN: ${{ github.token }}
+          IMAGE_USERNAME: ${{ secrets.IMAGE_USERNAME }}
+          IMAGE_PASSWORD: ${{ secrets.IMAGE_PASSWORD }}
+          PYPI_TOKEN: ${{ secrets.PYPI_TOKEN }}
+          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
+          MAVEN_USERNAME: ${{ secrets.MAVEN_USERNAME }}
+          MAVEN_PASSWORD: ${{ secrets.MAVEN_PASSWORD }}
+          MAVEN_SIGNING_KEY: ${{ secrets.MAVEN_SIGNING_KEY }}
+          MAVEN_SIGNING_PASSPHRASE: ${{ secrets.MAVEN_SIGNING_PASSPHRASE }}
+
   build:
     strategy:
       fail-fast: false
@@ -59,26 +83,51 @@ jobs:
       - run: chmod +x klamm-linux-aarch64 && scripts/smoke.sh ./klamm-linux-aarch64
 
   publish:
-    needs: build
+    needs: [check, build]
     # Also if a platform failed. Repeating its job repeats this one, which adds the missing files.
-    if: ${{ !cancelled() && github.ref_type == 'tag' }}
+    if: ${{ !cancelled() && github.ref_type == 'tag' && needs.check.result == 'success' }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 100
     permissions:
       contents: write
+      # For npm's trusted publishing.
+      id-token: write
       packages: write
     env:
       GH_TOKEN: ${{ github.token }}
     steps:
       - uses: actions/checkout@v4
+      # Trusted publishing needs npm 11.5.1.
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
       - uses: actions/download-artifact@v4
         with:
           path: dist/release
           merge-multiple: true
       - id: files
         run: scripts/release.sh files
-      - run: echo "$GH_TOKEN" | docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin
-      - run: scripts/release.sh image
-      # GitHub refuses this token a tag on a commit whose workflows no branch has any more. That must not block the image.
+      # None of the following steps blocks another. Each gets only its own secrets.
+      - if: ${{ !cancelled() && steps.files.outcome == 'success' }}
+        run: scripts/release.sh image
+        env:
+          IMAGE_USERNAME: ${{ secrets.IMAGE_USERNAME }}
+          IMAGE_PASSWORD: ${{ secrets.IMAGE_PASSWORD }}
+      - if: ${{ !cancelled() && steps.files.outcome == 'success' }}
+        run: scripts/release.sh pypi
+        env:
+          PYPI_TOKEN: ${{ secrets.PYPI_TOKEN }}
+      - if: ${{ !cancelled() && steps.files.outcome == 'success' }}
+        run: scripts/release.sh npm
+        env:
+          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
+      - if: ${{ !cancelled() && steps.files.outcome == 'success' }}
+        run: scripts/release.sh maven
+        env:
+          MAVEN_USERNAME: ${{ secrets.MAVEN_USERNAME }}
+          MAVEN_PASSWORD: ${{ secrets.MAVEN_PASSWORD }}
+          MAVEN_SIGNING_KEY: ${{ secrets.MAVEN_SIGNING_KEY }}
+          MAVEN_SIGNING_PASSPHRASE: ${{ secrets.MAVEN_SIGNING_PASSPHRASE }}
+      # GitHub refuses this token a tag on a commit whose workflows no branch has any more.
       - if: ${{ !cancelled() && steps.files.outcome == 'success' }}
         run: scripts/release.sh go

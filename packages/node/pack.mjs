@@ -1,5 +1,6 @@
 // pack.mjs OUTPUT NOTICES PLATFORM=PROGRAM…   Packs `klamm` and, for each platform (linux-x64, …), `@klamm/PLATFORM` with its program
-// and the file NOTICES, which has the licenses of the third-party code in it.
+// and the file NOTICES, which has the licenses of the third-party code in it. The environment may have the owner and the URL of
+// scripts/release.conf.
 import { execFileSync } from 'node:child_process'
 import { chmodSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,6 +12,12 @@ const manifest = JSON.parse(readFileSync(join(here, 'package.json'), 'utf8'))
 delete manifest.devDependencies
 delete manifest.scripts
 const { version, license } = manifest
+const { OWNER_NAME, OWNER_EMAIL, REPOSITORY_URL } = process.env
+// npm accepts a package from a trusted publisher only if it names that repository.
+const origin = {
+  ...(OWNER_NAME ? { author: { name: OWNER_NAME, email: OWNER_EMAIL } } : {}),
+  ...(REPOSITORY_URL ? { homepage: REPOSITORY_URL, repository: { type: 'git', url: `git+${REPOSITORY_URL}.git`, directory: 'packages/node' } } : {}),
+}
 const work = mkdtempSync(join(tmpdir(), 'klamm-npm-'))
 
 /**
@@ -21,7 +28,7 @@ const work = mkdtempSync(join(tmpdir(), 'klamm-npm-'))
 function pack(name, manifest, fill) {
   const directory = join(work, name)
   mkdirSync(directory)
-  writeFileSync(join(directory, 'package.json'), JSON.stringify(manifest, null, 2))
+  writeFileSync(join(directory, 'package.json'), JSON.stringify({ ...manifest, ...origin }, null, 2))
   cpSync(join(here, '../../LICENSE'), join(directory, 'LICENSE'))
   fill(directory)
   execFileSync('npm', ['pack', '--silent', '--pack-destination', resolve(output)], { cwd: directory, stdio: 'inherit' })

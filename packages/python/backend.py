@@ -1,7 +1,8 @@
 """Build backend (PEP 517) for a wheel that holds this package and the klamm program.
 
-scripts/program-for-install.sh finds or builds the program. scripts/package-python.sh passes two settings: `platform`
-is that of the program (`linux-aarch64`), and `notices` the file with the licenses of its third-party code.
+scripts/program-for-install.sh finds or builds the program. scripts/package-python.sh passes settings: `platform` is
+that of the program (`linux-aarch64`), `notices` the file with the licenses of its third-party code, and `owner`,
+`email` and `url` are those of scripts/release.conf.
 """
 
 from __future__ import annotations
@@ -27,8 +28,8 @@ def _platforms(given: str | None) -> str:
         return f"macosx_11_0_{machine.replace('aarch64', 'arm64')}"
     if system != "linux":
         sys.exit(f"klamm runs on Linux and macOS, not on {system}. On Windows, use WSL.")
-    # The program is linked statically, so one file serves glibc and musl.
-    return f"manylinux_2_17_{machine}.manylinux2014_{machine}.musllinux_1_1_{machine}"
+    # The program is linked statically, so one file serves glibc and musl. PEP 425 sorts the tags.
+    return f"manylinux2014_{machine}.manylinux_2_17_{machine}.musllinux_1_1_{machine}"
 
 
 def _program() -> Path:
@@ -53,6 +54,17 @@ def _field(name: str) -> str:
     return found[1]
 
 
+def _optional_metadata(settings: dict[str, str]) -> str:
+    listed = (HERE / "pyproject.toml").read_text(encoding="utf-8")
+    fields = [
+        ("Author", settings.get("owner")),
+        ("Author-email", settings.get("email")),
+        ("Project-URL", settings.get("url") and f"Repository, {settings['url']}"),
+        *(("Classifier", classifier) for classifier in re.findall(r'"(.* :: .*)"', listed)),
+    ]
+    return "".join(f"{name}: {value}\n" for name, value in fields if value)
+
+
 def build_wheel(
     wheel_directory: str, config_settings: dict[str, str] | None = None, metadata_directory: str | None = None
 ) -> str:
@@ -67,6 +79,7 @@ def build_wheel(
         f"Metadata-Version: 2.4\nName: {name}\nVersion: {version}\nSummary: {_field('description')}\n"
         f"Requires-Python: {_field('requires-python')}\nLicense-Expression: {_field('license')}\n"
         + "".join(f"License-File: {file}\n" for file in licenses)
+        + _optional_metadata(settings)
         + "Description-Content-Type: text/markdown\n\n"
         + (HERE / "README.md").read_text(encoding="utf-8")
     )
