@@ -143,6 +143,13 @@ public class KlammBroker implements EmbeddedKafkaBroker {
         return index < ports.length ? ports[index] : 0;
     }
 
+    /** Replaces the fixed ports with free ones. */
+    protected final void useFreePorts() {
+        ports = new int[0];
+        config.computeIfPresent("listeners", (key, listeners) -> listeners.toString().replaceAll(":\\d+\\s*(,|$)", ":0$1"));
+        config.remove("advertised.listeners");
+    }
+
     /** Returns the number of brokers. */
     protected final int count() {
         return count;

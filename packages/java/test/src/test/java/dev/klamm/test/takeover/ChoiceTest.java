@@ -1,13 +1,16 @@
 package dev.klamm.test.takeover;
 
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.klamm.takeover.Takeover;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.List;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
+import org.springframework.boot.SpringApplication;
 
 /** Which broker runs, and what the output says about it. Each choice needs a JVM of its own. */
 class ChoiceTest {
@@ -20,6 +23,12 @@ class ChoiceTest {
         }
         Takeover.install();
         System.err.println("extends " + loader.loadClass(BROKER).getSuperclass().getSimpleName());
+    }
+
+    @Test
+    void aSwitchAmongTheApplicationsPropertiesIsRefused() {
+        var error = assertThrows(IllegalStateException.class, () -> SpringApplication.run(ChoiceTest.class, "--klamm.enabled=false"));
+        assertTrue(error.getMessage().contains("set it as a system property"), error.getMessage());
     }
 
     @ParameterizedTest

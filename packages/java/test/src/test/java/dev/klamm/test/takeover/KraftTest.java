@@ -1,11 +1,13 @@
 package dev.klamm.test.takeover;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.util.List;
 import java.util.Map;
@@ -23,7 +25,7 @@ import org.springframework.kafka.test.context.EmbeddedKafka;
 /** Spring's annotation without an application context, and the broker class that all its versions have. */
 @EmbeddedKafka(count = 2, topics = "orders")
 class KraftTest {
-    static int freePort() throws IOException {
+    private static int freePort() throws IOException {
         try (var socket = new ServerSocket(0)) {
             return socket.getLocalPort();
         }
@@ -66,6 +68,20 @@ class KraftTest {
             assertEquals(port, nodes(broker).get(0).port());
         } finally {
             broker.destroy();
+        }
+    }
+
+    @Test
+    void aPortInUseIsNoErrorAsSpringIgnoresPorts() throws Exception {
+        try (var taken = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
+            var broker = new EmbeddedKafkaKraftBroker(1, 1).kafkaPorts(taken.getLocalPort());
+            broker.brokerProperty("listeners", "PLAINTEXT://127.0.0.1:" + taken.getLocalPort());
+            broker.afterPropertiesSet();
+            try {
+                assertNotEquals(taken.getLocalPort(), nodes(broker).get(0).port());
+            } finally {
+                broker.destroy();
+            }
         }
     }
 
