@@ -18,7 +18,7 @@ config_keys! {
     "consumer.assignor.offload.enable" consumer_assignor_offload_enable: bool = "true", Resource, Any, "Computes assignments of a consumer group on another thread." idle reason::COORDINATOR;
     "consumer.heartbeat.interval.ms" consumer_heartbeat_interval_ms: i32 = "5000", Resource, AtLeast(1), "Heartbeat interval in milliseconds of members of a consumer group.";
     "consumer.session.timeout.ms" consumer_session_timeout_ms: i32 = "45000", Resource, AtLeast(1), "Session timeout in milliseconds of members of a consumer group.";
-    "errors.deadletterqueue.copy.record.enable" errors_deadletterqueue_copy_record_enable: bool = "false", Resource, Any, "Copies key and value of a record to the dead-letter queue of a share group; without it, the queue gets only the record's location.";
+    "errors.deadletterqueue.copy.record.enable" errors_deadletterqueue_copy_record_enable: bool = "false", Resource, Any, "Copies key, value and headers of a record to the dead-letter queue of a share group; without it, the queue gets only the record's location.";
     "errors.deadletterqueue.topic.name" errors_deadletterqueue_topic_name: String = "", Resource, Checked(check_dead_letter_topic, ""), "Topic for records that a share group cannot process: rejected, or delivered too often. Without it they are dropped.";
     "share.assignment.interval.ms" share_assignment_interval_ms: i32 = "1000", Resource, AtLeast(0), "Minimum time in milliseconds between two assignments of a share group.";
     "share.assignor.offload.enable" share_assignor_offload_enable: bool = "true", Resource, Any, "Computes assignments of a share group on another thread." idle reason::COORDINATOR;

@@ -17,7 +17,7 @@ use kafka_protocol::messages::{
 };
 use klamm::clock::Clock;
 use klamm::error::ErrorCode;
-use klamm::log::batch::{BatchView, RecordView};
+use klamm::log::batch::{BatchBuilder, BatchView, RecordView};
 use klamm::protocol::messages::share_acknowledge::{ShareAcknowledgePartition, ShareAcknowledgeTopic};
 use klamm::protocol::messages::share_fetch::{
     ShareAcknowledgementBatch, ShareFetchPartition, ShareFetchPartitionData, ShareFetchTopic,
@@ -387,6 +387,54 @@ async fn records(client: &mut Client, topic: &Topic) -> Vec<RecordView> {
 }
 
 #[tokio::test]
+async fn a_dead_letter_keeps_the_headers_of_its_record() {
+    let server = Server::start().await;
+    let mut client = server.connect().await;
+    let enabled = [("errors.deadletterqueue.group.enable", "true"), ("max.message.bytes", "10000")];
+    let queue = client.create_topic_named(unique("dlq."), 1, &enabled).await;
+    let group = Group::new(&mut client, 1).await;
+    group.configure(&mut client, "errors.deadletterqueue.topic.name", &queue.name).await;
+    group.configure(&mut client, "errors.deadletterqueue.copy.record.enable", "true").await;
+    // Apache Kafka responds before its broker has applied the change.
+    client.create_topic(1, &[]).await;
+    let (old, large): (&[u8], &[u8]) = (b"old", &[0; 20_000]);
+    let headers = [("trace", Some(old)), ("__dlq.errors.group", Some(old)), ("trace", None)];
+    let now_ms = Clock::system().now_ms();
+    let sent = BatchBuilder::new().record_with_headers(now_ms, None, Some(old), &headers);
+    let sent = sent.record_with_headers(now_ms, None, Some(old), &[("large", Some(large))]);
+    assert_eq!(client.produce(12, &group.topic, 0, Some(sent.build())).await.error_code, 0);
+    let mut member = group.member();
+    assert_eq!(ranges(&member.get(&mut client, &[0]).await), [(0, 1, 1)]);
+    assert_eq!(member.acknowledge(&mut client, 0, 1, &[REJECT]).await, 0);
+    // Apache Kafka copies headers only after 4.4.0 (KAFKA-21197).
+    if server.is_klamm() {
+        let found = dead_letters(&mut client, &queue, 2).await;
+        let values = |record: &RecordView, name: &str| -> Vec<Option<Vec<u8>>> {
+            let named = record.headers().filter(|(other, _)| other == name.as_bytes());
+            named.map(|(_, value)| value.map(|value| value.to_vec())).collect()
+        };
+        assert_eq!(values(&found[0], "trace"), [Some(old.to_vec()), None]);
+        assert_eq!(values(&found[0], "__dlq.errors.group"), [Some(group.id.as_bytes().to_vec())]);
+        // A record whose headers are too large for the queue is only named.
+        assert_eq!((found[1].value.is_none(), found[1].headers().count()), (true, 6));
+    }
+    server.stop().await;
+}
+
+/// Waits until the queue has this many records, and returns them.
+async fn dead_letters(client: &mut Client, queue: &Topic, count: usize) -> Vec<RecordView> {
+    let end = Instant::now() + PATIENCE;
+    loop {
+        let found = records(client, queue).await;
+        if found.len() >= count {
+            return found;
+        }
+        assert!(Instant::now() < end, "{found:?}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+#[tokio::test]
 async fn records_that_cannot_be_processed_go_to_the_dead_letter_queue() {
     let server = Server::start().await;
     let mut client = server.connect().await;
@@ -405,13 +453,7 @@ async fn records_that_cannot_be_processed_go_to_the_dead_letter_queue() {
     assert_eq!(member.acknowledge(&mut client, 0, 3, &types).await, 0);
     assert_eq!(ranges(&member.get(&mut client, &[]).await), [(3, 3, 2)]);
     assert_eq!(member.acknowledge(&mut client, 3, 3, &[RELEASE]).await, 0);
-    let end = Instant::now() + PATIENCE;
-    let mut found = records(&mut client, &queue).await;
-    while found.len() < 3 {
-        assert!(Instant::now() < end, "{found:?}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-        found = records(&mut client, &queue).await;
-    }
+    let found = dead_letters(&mut client, &queue, 3).await;
     let rejected = "Offset rejected by client.";
     let exceeded = "Offset delivery count exceeded the threshold.";
     let mut shown = Vec::new();

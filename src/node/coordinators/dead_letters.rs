@@ -28,8 +28,10 @@ const BACKOFF_MS: i64 = 1_000;
 const TIMEOUT_MS: i32 = 30_000;
 /// Maximum size of the copied records that are read at once. One batch may be larger.
 const READ_BYTES_MAX: usize = 1 << 20;
-/// Share of a batch for the headers of its records.
+/// Share of a batch for the headers that describe a dead letter.
 const HEADER_BYTES_MAX: usize = 4 << 10;
+/// Maximum size of the two lengths in a header.
+const LENGTHS_BYTES_MAX: usize = 10;
 
 /// Batch for a dead-letter queue.
 struct Batch<'a> {
@@ -217,6 +219,13 @@ async fn read(
     reading.await.ok().flatten().unwrap_or_else(|| (BTreeMap::new(), last))
 }
 
+/// Returns the size that a copy of the record adds to a dead letter, at most.
+fn copied_bytes(record: &RecordView) -> usize {
+    let size = |part: Option<&Bytes>| part.map_or(0, Bytes::len);
+    let headers = record.headers().map(|(name, value)| LENGTHS_BYTES_MAX + name.len() + size(value.as_ref()));
+    size(record.key.as_ref()) + size(record.value.as_ref()) + headers.sum::<usize>()
+}
+
 /// Builder of batches for a dead-letter queue.
 struct Builder<'a> {
     group_id: &'a str,
@@ -234,8 +243,7 @@ impl Builder<'_> {
         let mut batch = BatchBuilder::new();
         for offset in next..=last {
             let original = self.originals.get(&offset);
-            let size = |part: Option<&Bytes>| part.map_or(0, Bytes::len);
-            let copied = original.map_or(0, |one| size(one.key.as_ref()) + size(one.value.as_ref()));
+            let copied = original.map_or(0, copied_bytes);
             let is_full = batch.size_bytes() + copied + HEADER_BYTES_MAX > self.bytes_max;
             if is_full && batch.record_count() > 0 {
                 return (batch.build(), offset);
@@ -256,7 +264,7 @@ impl Builder<'_> {
         } else {
             "Offset delivery count exceeded the threshold."
         };
-        let headers = [
+        let own = [
             ("__dlq.errors.topic", &**source.topic()),
             ("__dlq.errors.partition", &partition),
             ("__dlq.errors.offset", &offset),
@@ -265,6 +273,13 @@ impl Builder<'_> {
             ("__dlq.errors.message", cause),
         ]
         .map(|(name, value)| (name, Some(value.as_bytes())));
+        let copied: Vec<_> = original.into_iter().flat_map(RecordView::headers).collect();
+        let names: Vec<_> = copied.iter().map(|(name, _)| String::from_utf8_lossy(name)).collect();
+        let copied = names.iter().zip(&copied).map(|(name, (_, value))| (&**name, value.as_deref()));
+        // A record that was a dead letter before describes only its last failure.
+        let mut headers: Vec<_> =
+            copied.filter(|(name, _)| own.iter().all(|(other, _)| other != name)).collect();
+        headers.extend(own);
         let key = original.and_then(|original| original.key.as_deref());
         let value = original.and_then(|original| original.value.as_deref());
         batch.record_with_headers(self.now_ms, key, value, &headers)
