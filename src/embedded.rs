@@ -27,7 +27,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio_util::sync::CancellationToken;
 
 use crate::broker::{AdminListen, Broker, DataDirectory, RegistryListener, Settings};
-use crate::cli::{Environment, Options};
+use crate::cli::{Environment, Options, bootstrap_address};
 use crate::logging::LogLevels;
 use klamm_base::clock::Clock;
 use klamm_metadata::command::NewTopic;
@@ -80,7 +80,7 @@ impl Builder {
     /// Starts the broker, and blocks until it serves clients.
     ///
     /// # Errors
-    /// An invalid topic or value, or a key that is unknown or would have no effect.
+    /// An invalid topic or value, an unknown key, or a security key that would have no effect.
     pub fn start(self) -> Result<EmbeddedBroker, Error> {
         let settings = self.settings()?;
         let stopping = CancellationToken::new();
@@ -104,7 +104,7 @@ impl Builder {
         Ok(broker)
     }
 
-    /// Checks the keys as the command line does. Its warnings are errors here, because tests rarely show the log.
+    /// Checks the keys as the command line does. Its warnings of mistakes are errors here, because tests rarely show the log.
     fn settings(self) -> Result<Settings, Error> {
         let Self { mut config, topics } = self;
         if let Some(key) = ["log.dir", "log.dirs"].into_iter().find(|key| config.contains_key(*key)) {
@@ -116,8 +116,12 @@ impl Builder {
         let overrides = config.iter().map(|(key, value)| format!("--override={key}={value}"));
         let arguments = ["klamm", "--ephemeral"].map(str::to_owned).into_iter().chain(overrides);
         let settings = Options::try_parse_from(arguments)?.settings(&Environment::default())?;
-        if !settings.warnings.is_empty() {
-            return Err(settings.warnings.join("; ").into());
+        let warnings = settings.warnings_for_test();
+        if !warnings.is_empty() {
+            return Err(warnings.join("; ").into());
+        }
+        for warning in &settings.warnings {
+            klamm_base::warn!("{warning}");
         }
         Ok(Settings {
             controllers: settings.controllers,
@@ -144,8 +148,9 @@ fn run(
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(WORKER_THREADS).enable_all().build()?;
     runtime.block_on(async {
+        let listeners = settings.listeners.clone();
         let broker = Box::pin(Broker::start(settings, Clock::system())).await?;
-        if report.send(Ok(broker.kafka_addr().to_string())).is_ok() {
+        if report.send(Ok(bootstrap_address(&listeners, broker.kafka_addr()))).is_ok() {
             let serving = async {
                 while let Some(report) = registry.recv().await {
                     let url = async {

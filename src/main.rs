@@ -101,6 +101,14 @@ fn run_command(invocation: Invocation) -> Result<(), Box<dyn Error>> {
             for warning in &settings.warnings {
                 tracing::warn!("{warning}");
             }
+            let is_of_helper = environment.is_of_test_helper()?;
+            if is_of_helper {
+                // A test may handle Ctrl-C and go on, and not every language can start a process in another group.
+                klamm_base::platform::leave_process_group();
+                for warning in settings.warnings_for_test() {
+                    output::stdout().say(&format!("klamm warning: {warning}"));
+                }
+            }
             let offers_registry = environment.has_schema_registry_on_demand(settings.lab);
             let registry = if offers_registry { None } else { environment.schema_registry()? };
             if options.end_with_stdin {
@@ -121,6 +129,7 @@ fn run_command(invocation: Invocation) -> Result<(), Box<dyn Error>> {
                 registry,
                 offers_registry,
                 is_registry_implied: offers_registry && !environment.has_schema_registry_on_demand(false),
+                is_of_helper,
                 container,
             };
             block_on(run(broker_settings(settings, &factors, levels), extras, stopping))
@@ -281,13 +290,24 @@ struct Extras {
     offers_registry: bool,
     /// True if only `--lab` asks for it.
     is_registry_implied: bool,
+    /// True if a test helper reads the ready line.
+    is_of_helper: bool,
     container: Handover,
 }
 
 /// Serves until shutdown is requested.
 async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) -> Result<(), Box<dyn Error>> {
-    let Extras { clients, seed, has_lab, console, registry, offers_registry, is_registry_implied, container } =
-        extras;
+    let Extras {
+        clients,
+        seed,
+        has_lab,
+        console,
+        registry,
+        offers_registry,
+        is_registry_implied,
+        is_of_helper,
+        container,
+    } = extras;
     let registry = match registry {
         Some((host, port)) => {
             let bound =
@@ -332,11 +352,16 @@ async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) ->
             }
             // Whoever waits for the ready line then finds the startup's log complete.
             output::flush();
-            let ready_line = if is_registry_implied {
+            let mut ready_line = if is_registry_implied {
                 broker.ready_line_with_implied_registry()
             } else {
                 broker.ready_line()
             };
+            if is_of_helper {
+                let local = broker.kafka_addr();
+                ready_line =
+                    ready_line.replacen(&local.to_string(), &cli::bootstrap_address(&listeners, local), 1);
+            }
             output::stdout().say(&ready_line);
             if let Some(clients) = clients {
                 output::stdout()

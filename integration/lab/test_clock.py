@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from contextlib import closing
-from datetime import timedelta
+from datetime import timedelta, timezone
 from pathlib import Path
 
 import pytest
@@ -191,3 +191,13 @@ def test_a_clock_that_stands_in_a_snapshot_stands_after_a_reset_and_in_a_fork(ka
     kafka.reset()
     with kafka_lab.kafka(from_snapshot=kafka.name) as fork:
         assert [kafka.clock.now(), fork.clock.now()] == [stopped_at, stopped_at]
+
+
+def test_the_clock_takes_the_types_of_python(kafka: Kafka) -> None:
+    kafka.clock.stop()
+    later = kafka.clock.now() + timedelta(days=2, milliseconds=5)
+    kafka.clock.forward(timedelta(days=2, milliseconds=5))
+    assert kafka.clock.now() == later
+    later += timedelta(hours=1)
+    kafka.clock.to(later.astimezone(timezone(timedelta(hours=-5))))
+    assert kafka.clock.now() == later

@@ -7,6 +7,7 @@ import json
 import os
 import subprocess
 import sys
+import warnings
 from pathlib import Path
 from unittest.mock import DEFAULT, patch
 from urllib.request import urlopen
@@ -69,3 +70,49 @@ def test_under_xdist_only_tests_that_want_a_cluster_need_the_program(tmp_path: P
     tests = "def test_a():\n    pass\ndef test_b(kafka):\n    pass\n"
     output = run(tmp_path, tests, "-n1", KLAMM_BIN=str(tmp_path / "missing"))
     assert "1 passed, 1 error" in output and "LabError" in output
+
+
+@pytest.mark.kafka(topics={"orders": 3, "prices": 1}, config={"message.max.bytes": 200})
+class TestMarkers:
+    @pytest.mark.kafka(topics=["prices:2"], config={"num.partitions": 2})
+    def test_add_up(self, kafka: Kafka) -> None:
+        kafka.produce("orders", "apples", partition=2)
+        kafka.produce("prices", "0.50", partition=1)
+        with pytest.raises(LabError, match=r"(?i)large"):
+            kafka.produce("orders", "x" * 200)
+
+
+def test_a_marker_without_effect_is_reported(tmp_path: Path) -> None:
+    tests = "import pytest\n@pytest.mark.kafka(topics='orders')\ndef test_a(kafka_session):\n    pass\n"
+    output = run(tmp_path, tests)
+    assert "1 passed" in output and "no effect on kafka_session" in output
+
+
+def test_a_warning_that_is_an_error_leaves_nothing_running(kafka_lab: Lab) -> None:
+    broker = Broker(config={"num.partitons": 3})
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", UserWarning)
+        with pytest.raises(UserWarning, match=r"did you mean num\.partitions"):
+            broker.start()
+        with pytest.raises(UserWarning, match=r"did you mean num\.partitions"):
+            kafka_lab.kafka(name="misspelled", config={"num.partitons": 3})
+    assert broker._process is None and "misspelled" not in names(kafka_lab)
+
+
+def test_a_cluster_from_a_snapshot_has_listeners_of_its_own(kafka_lab: Lab) -> None:
+    config = {"listeners": "MINE://127.0.0.1:0", "advertised.listeners": "MINE://127.0.0.1:0"}
+    with kafka_lab.kafka(topics="orders", config=config) as first:
+        first.produce("orders", "apples")
+        with kafka_lab.kafka(from_snapshot=first.snapshot()) as second:
+            second.produce("orders", "pears")
+            assert [len(cluster.records("orders")) for cluster in (first, second)] == [1, 2]
+    with pytest.raises(LabError, match="use one node"):
+        kafka_lab.kafka(nodes=3, config=config)
+
+
+def test_an_event_creates_a_topic(kafka: Kafka) -> None:
+    kafka.do("create-topic topic=orders partitions=3")
+    kafka.produce("orders", "apples", partition=2)
+    for event, reason in [("topic=orders", "exists"), ("topic=prices partitions=0", "positive")]:
+        with pytest.raises(LabError, match=reason):
+            kafka.do(f"create-topic {event}")

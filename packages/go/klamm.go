@@ -14,11 +14,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -56,22 +58,36 @@ type wishes struct {
 	Nodes  int               `json:"nodes,omitempty"`
 	From   string            `json:"from,omitempty"`
 	Keep   bool              `json:"keep"`
-	seed   string
+	seeds  []string
 }
 
-// Topics creates topics: "orders", "orders:3", "orders:3:compact".
-func Topics(topics ...string) Option { return func(wishes *wishes) { wishes.Topics = topics } }
+// Topics creates topics: "orders", "orders:3", "orders:3:compact". It adds to earlier options, and replaces their topics of the same name.
+func Topics(topics ...string) Option {
+	return func(wishes *wishes) {
+		for _, topic := range topics {
+			wishes.Topics = slices.DeleteFunc(wishes.Topics, func(earlier string) bool { return nameOf(earlier) == nameOf(topic) })
+		}
+		wishes.Topics = append(wishes.Topics, topics...)
+	}
+}
 
-// Config sets keys of the broker's configuration.
+func nameOf(topic string) string {
+	name, _, _ := strings.Cut(topic, ":")
+	return name
+}
+
+// Config sets keys of the broker's configuration, in addition to those of earlier options.
 func Config(config map[string]string) Option {
-	return func(wishes *wishes) { wishes.Config = config }
+	return func(wishes *wishes) { maps.Copy(wishes.Config, config) }
 }
 
 // Nodes sets the number of brokers.
 func Nodes(nodes int) Option { return func(wishes *wishes) { wishes.Nodes = nodes } }
 
-// Seed fills the cluster with the topics, schemas, records, offsets and ACLs of a YAML file.
-func Seed(file string) Option { return func(wishes *wishes) { wishes.seed = file } }
+// Seed fills the cluster with the topics, schemas, records, offsets and ACLs of a YAML file, after those of earlier options.
+func Seed(file string) Option {
+	return func(wishes *wishes) { wishes.seeds = append(wishes.seeds, file) }
+}
 
 // From makes the cluster from a snapshot.
 func From(snapshot string) Option { return func(wishes *wishes) { wishes.From = snapshot } }
@@ -94,9 +110,11 @@ var lab = sync.OnceValues(func() (string, error) {
 	if !keep {
 		command.Args = append(command.Args, "--end-with-stdin")
 	}
+	// Makes the broker leave this process's group, so that it outlives a Ctrl-C that the tests handle.
+	command.Env = append(os.Environ(), "KLAMM_TEST_HELPER=1")
 	if os.Getenv("KLAMM_SHARED_ENVIRONMENT") == "" {
 		// The broker then ignores the KAFKA_* variables of the application under test.
-		command.Env = append(os.Environ(), "KLAMM_SHARED_ENVIRONMENT=1")
+		command.Env = append(command.Env, "KLAMM_SHARED_ENVIRONMENT=1")
 	}
 	var err error
 	if stdin, err = command.StdinPipe(); err != nil {
@@ -111,8 +129,12 @@ var lab = sync.OnceValues(func() (string, error) {
 	if err := command.Start(); err != nil {
 		return "", fmt.Errorf("cannot start klamm, put it on the PATH or set KLAMM_BIN: %w", err)
 	}
-	line, _ := bufio.NewReader(output).ReadString('\n')
-	found := ready.FindStringSubmatch(line)
+	var found []string
+	for lines := bufio.NewScanner(output); found == nil && lines.Scan(); {
+		if found = ready.FindStringSubmatch(lines.Text()); found == nil {
+			fmt.Fprintln(os.Stderr, lines.Text())
+		}
+	}
 	if found == nil {
 		_ = command.Wait()
 		return "", fmt.Errorf("klamm did not start:\n%s", problems.String())
@@ -135,19 +157,24 @@ func program() string {
 // With KLAMM_KEEP=1, the cluster stays, and a line on standard error says where.
 func New(test testing.TB, options ...Option) *Cluster {
 	test.Helper()
-	plan := wishes{Keep: keep}
+	plan := wishes{Config: map[string]string{}, Keep: keep}
 	for _, option := range options {
 		option(&plan)
 	}
 	// The cluster ends when this connection closes, however that comes.
 	connection := &http.Transport{MaxConnsPerHost: 1}
 	var made struct {
-		Name              string `json:"name"`
-		BootstrapServers  string `json:"bootstrap_servers"`
-		SchemaRegistryURL string `json:"schema_registry_url"`
+		Name              string   `json:"name"`
+		BootstrapServers  string   `json:"bootstrap_servers"`
+		SchemaRegistryURL string   `json:"schema_registry_url"`
+		Warnings          []string `json:"warnings"`
 	}
 	if err := send(&http.Client{Transport: connection}, "POST", "/lab/clusters", plan, &made); err != nil {
 		test.Fatalf("klamm: %v", err)
+	}
+	for _, warning := range made.Warnings {
+		// Not in the test's log, which only failed tests show.
+		fmt.Fprintf(os.Stderr, "klamm warning: %s: %s\n", test.Name(), warning)
 	}
 	if keep {
 		fmt.Fprintf(os.Stderr, "klamm keeps cluster %s of %s at %s\n", made.Name, test.Name(), made.BootstrapServers)
@@ -166,8 +193,10 @@ func New(test testing.TB, options ...Option) *Cluster {
 		}
 		connection.CloseIdleConnections()
 	})
-	if plan.seed != "" {
-		cluster.Seed(plan.seed)
+	for _, file := range plan.seeds {
+		if file != "" {
+			cluster.Seed(file)
+		}
 	}
 	return cluster
 }

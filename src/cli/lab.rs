@@ -14,6 +14,7 @@ use tempfile::NamedTempFile;
 use tokio_util::io::{ReaderStream, StreamReader};
 
 use crate::net::http::{self, Call, request, send};
+use klamm_base::process::output;
 use klamm_config::key::ConfigError;
 
 /// Time beyond that for which the broker waits.
@@ -227,6 +228,9 @@ impl LabOptions {
             return Ok(records.iter().map(|record| record.get()).collect::<Vec<_>>().join("\n"));
         }
         let answer: Value = serde_json::from_str(&text).unwrap_or_default();
+        for warning in answer["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+            output::stderr().say(&format!("klamm warning: {warning}"));
+        }
         if status.is_success()
             && let Action::SchemaRegistry { cluster } = &self.action
         {

@@ -25,6 +25,7 @@ mod console;
 mod cordon;
 mod environment;
 mod format;
+mod helper;
 mod import;
 mod join;
 mod metadata_dir;
@@ -47,6 +48,7 @@ pub use clients::ClientSettings;
 pub use cluster::ClusterError;
 pub use environment::Environment;
 pub use format::Formatting;
+pub use helper::bootstrap_address;
 pub use import::KafkaDirectories;
 pub use invocation::Invocation;
 #[cfg(test)]
@@ -55,9 +57,10 @@ pub use lab::LabOptions;
 #[doc(hidden)]
 pub use metadata_dir::publish_identity;
 pub use security::denied;
-pub(crate) use topics::parse as topic;
 pub use topics::{ReplicationFactors, SeedTopic};
+pub(crate) use topics::{parse as topic, raised_replication, split_option as split_topics};
 pub use users::User;
+pub(crate) use warnings::of_keys as key_warnings;
 
 const LONG_ABOUT: &str = "\
 A Kafka-compatible broker in one binary.
@@ -331,7 +334,9 @@ impl Options {
         values.extend(environment.first(&[invocation::REMOTE])?.map(|url| (remote::URL.to_owned(), url)));
         warnings.extend(providers::resolve(&mut values, &environment.texts())?);
         let given = |items: &[String]| items.iter().any(|item| !item.trim().is_empty());
-        if given(&self.listen) {
+        if self.has_listeners_of_test(environment)? {
+            self.prefer_port(&mut values)?;
+        } else if given(&self.listen) {
             let listeners = listener::listen_value(&self.listen)?;
             if self.command.is_none() {
                 let added = SecurityProtocol::of(self.tls, self.has_users(environment));
@@ -350,6 +355,9 @@ impl Options {
         let directories = KafkaDirectories::of(&values);
         let mut of_directory = Vec::new();
         let data_dir = self.data_dir(&values, environment, &mut of_directory)?;
+        if environment.is_of_test_helper()? {
+            of_directory.extend(helper::replaced_directories(&overrides, &data_dir));
+        }
         if !self.ephemeral {
             metadata_dir::check_abandoned(&values, &data_dir)?;
         }

@@ -7,7 +7,7 @@ use super::{Environment, Options, topics};
 use klamm_config::key::ConfigError;
 use klamm_config::{broker, file, providers, unused};
 
-const VARIABLE: &str = "KLAMM_SHARED_ENVIRONMENT";
+pub(super) const VARIABLE: &str = "KLAMM_SHARED_ENVIRONMENT";
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 
 /// Beginnings of the keys that both brokers and Kafka's clients have, besides those of TLS and SASL.

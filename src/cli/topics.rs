@@ -27,7 +27,7 @@ pub(super) fn split_list(text: &str) -> Vec<&str> {
 }
 
 /// Splits the value of `--topic` at commas, unless they may belong to a setting, as in `cleanup.policy=compact,delete`.
-pub(super) fn split_option(text: &str) -> Vec<&str> {
+pub(crate) fn split_option(text: &str) -> Vec<&str> {
     let is_policy = |item: &str| matches!(item.split(':').next().map(str::trim), Some("compact" | "delete"));
     if text.contains('=') || text.split(',').skip(1).any(is_policy) {
         vec![text]
@@ -37,7 +37,7 @@ pub(super) fn split_option(text: &str) -> Vec<&str> {
 }
 
 /// Returns the replication factor of a topic, if it asks for more replicas than `default.replication.factor`.
-pub(super) fn raised_replication(text: &str, default: i32) -> Option<i16> {
+pub(crate) fn raised_replication(text: &str, default: i32) -> Option<i16> {
     let factor = text.split(':').skip(2).find_map(|part| part.trim().parse::<u16>().ok())?;
     (i32::from(factor) > default).then(|| i16::try_from(factor).unwrap_or(i16::MAX))
 }

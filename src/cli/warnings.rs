@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::Environment;
 use super::invocation::{REMOTE, SECRETS_DIR, USERS_FILE};
 use klamm_config::broker::{self, BROKER_KEYS};
+use klamm_config::draft::Draft;
 use klamm_config::key::{ConfigError, ConfigKey};
 use klamm_config::security::SECURITY_KEYS;
 use klamm_config::spelling::nearest;
@@ -30,26 +31,46 @@ pub(super) fn refuse(values: &BTreeMap<String, String>) -> Result<(), ConfigErro
 /// Returns one warning for each reason, and one for each key that Kafka does not know either. Security keys
 /// that depend on the listeners are left to [`unused`].
 pub(super) fn collect(values: &BTreeMap<String, String>) -> Vec<String> {
-    let mut without_effect: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    let (mut warnings, mut has_pem_lines) = (Vec::new(), false);
-    for (name, value) in values {
-        if is_of_plugin(name, values) {
-            continue;
+    [without_effect(values), unknown(values)].concat()
+}
+
+fn statuses(values: &BTreeMap<String, String>) -> impl Iterator<Item = (&str, KeyStatus)> {
+    let own = values.iter().filter(|(name, _)| !is_of_plugin(name, values));
+    own.map(|(name, value)| (name.as_str(), key_status(name, value)))
+}
+
+/// Returns the warnings about Kafka's keys that klamm does not need.
+pub(super) fn without_effect(values: &BTreeMap<String, String>) -> Vec<String> {
+    let mut reasons: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (name, status) in statuses(values) {
+        if let KeyStatus::NoEffect(why) = status {
+            reasons.entry(why).or_default().push(name);
         }
-        match key_status(name, value) {
-            KeyStatus::Supported => {}
-            KeyStatus::NoEffect(why) => without_effect.entry(why).or_default().push(name),
-            KeyStatus::Unknown(hint) => {
-                warnings.push(format!("{name} is an unknown key{hint}"));
-            }
+    }
+    reasons.into_iter().map(|(why, names)| unused::no_effect(&names, why)).collect()
+}
+
+fn unknown(values: &BTreeMap<String, String>) -> Vec<String> {
+    let (mut warnings, mut has_pem_lines) = (Vec::new(), false);
+    for (name, status) in statuses(values) {
+        match status {
+            KeyStatus::Supported | KeyStatus::NoEffect(_) => {}
+            KeyStatus::Unknown(hint) => warnings.push(format!("{name} is an unknown key{hint}")),
             KeyStatus::PemLine => has_pem_lines = true,
         }
     }
     if has_pem_lines {
         warnings.push("lines of Base64 are read as keys: end each line of a PEM value with \\n\\".to_owned());
     }
-    let grouped = without_effect.into_iter().map(|(why, names)| unused::no_effect(&names, why));
-    grouped.chain(warnings).collect()
+    warnings
+}
+
+/// Returns the warnings about keys that do not come from a command line. They include what that would refuse.
+pub(crate) fn of_keys(values: BTreeMap<String, String>) -> Vec<String> {
+    let mut warnings = unknown(&values);
+    let checked = refuse(&values).and_then(|()| Draft::new(values, &BTreeMap::new(), false)?.finish());
+    warnings.extend(checked.map_or_else(|error| vec![error.0], |draft| draft.warnings));
+    warnings
 }
 
 /// Returns a warning for each `KLAMM_*` variable that resembles one about security, or names a key. Others may belong to

@@ -107,8 +107,9 @@ pub struct Event {
 }
 
 /// Each event with its required and its optional arguments.
-const EVENTS: [(&str, &[&str], &[&str]); 12] = [
+const EVENTS: [(&str, &[&str], &[&str]); 13] = [
     ("compact", &["topic"], &["partition"]),
+    ("create-topic", &["topic"], &["partitions"]),
     ("delete-records", &["topic", "before"], &["partition"]),
     ("disk-full", &["for"], &["node"]),
     ("expire-member", &["group"], &["client"]),
@@ -168,6 +169,7 @@ impl Event {
                 "node" | "partition" if self.number::<i32>(key)? < Some(0) => {
                     "expected a non-negative integer"
                 }
+                "partitions" if self.number::<i32>(key)? < Some(1) => "expected a positive integer",
                 "before" if self.number::<i64>(key)?.is_some_and(|before| before < 1 && before != -1) => {
                     "expected a positive offset, or -1 for all records"
                 }

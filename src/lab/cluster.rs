@@ -16,8 +16,9 @@ use tokio_util::sync::CancellationToken;
 use super::readers::Readers;
 use super::registry::Endpoint;
 use super::snapshots::{ClusterSnapshot, STOPPED_AT};
-use super::voters;
+use super::{config, voters};
 use crate::broker::{self, Additions, AdminListen, Broker, DataDirectory, Extension, Service, Settings};
+use crate::cli::bootstrap_address;
 use crate::faults::{Faults, OWN_CLIENT_ID};
 use crate::logging::LogLevels;
 use crate::net::sockets::{SocketOptions, Sockets};
@@ -25,9 +26,8 @@ use crate::node::BrokerHandles;
 use klamm_base::clock::{Clock, StoryClock};
 use klamm_base::types::{NodeId, kafka_id, random_kafka_id};
 use klamm_client::cluster::Cluster;
-use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
-use klamm_config::listener::{Listener, ListenerKind, SecurityProtocol};
+use klamm_config::listener::{Listener, host_port};
 use klamm_coordinator::transaction::state::Transaction;
 use klamm_metadata::command::NewTopic;
 use klamm_metadata::controller::rewind::Known;
@@ -129,6 +129,11 @@ impl Node {
         starting.finish().await.ok()
     }
 
+    /// Address for clients, while the node runs.
+    fn address(&self) -> Option<String> {
+        Some(bootstrap_address(&self.home.as_ref()?.settings.listeners, self.broker.as_ref()?.kafka_addr()))
+    }
+
     fn is_started(&self) -> bool {
         self.broker.is_some() || self.starting.is_some()
     }
@@ -159,19 +164,19 @@ fn reserve_port() -> Option<(u16, Arc<TcpSocket>)> {
 impl Home {
     /// Listens on the node's port, unless it does already.
     async fn listen(&mut self) -> Result<&Sockets, String> {
-        let (options, port) =
-            (SocketOptions::of(&self.settings.config), &mut self.settings.listeners[0].port);
+        let options = SocketOptions::of(&self.settings.config);
+        let Listener { host, port, .. } = &mut self.settings.listeners[0];
         let mut attempts = 0;
         let sockets = loop {
             if let Some(sockets) = self.listening.take() {
                 break sockets;
             }
             attempts += 1;
-            match Sockets::bind(HOST, *port, options).await {
+            match Sockets::bind(host, *port, options).await {
                 Ok(sockets) => break Arc::new(sockets),
                 // A reconnecting client may briefly hold the port as its ephemeral port.
                 Err(_) if attempts < BIND_ATTEMPTS => tokio::time::sleep(BIND_AGAIN).await,
-                Err(error) => return Err(format!("cannot listen on {HOST}:{port}: {error}")),
+                Err(error) => return Err(format!("cannot listen on {}: {error}", host_port(host, *port))),
             }
         };
         // Keep the same address across restarts.
@@ -216,55 +221,6 @@ struct Place<'a> {
     levels: &'a LogLevels,
     cluster_id: String,
     clock: StoryClock,
-}
-
-/// Builds a node's configuration. The test's keys override the defaults.
-fn config(plan: &Plan, node_id: NodeId) -> Result<BrokerConfig, String> {
-    let replicas = plan.nodes.min(3).to_string();
-    let in_sync = if plan.nodes < 3 { "1" } else { "2" };
-    let id = node_id.to_string();
-    let defaults = [
-        ("node.id", &*id),
-        // Keep these short, because tests wait for them.
-        ("group.initial.rebalance.delay.ms", "0"),
-        ("group.consumer.min.heartbeat.interval.ms", "100"),
-        ("group.consumer.heartbeat.interval.ms", "300"),
-        ("group.share.min.heartbeat.interval.ms", "100"),
-        ("group.share.heartbeat.interval.ms", "300"),
-        ("group.streams.min.heartbeat.interval.ms", "100"),
-        ("group.streams.heartbeat.interval.ms", "300"),
-        // These would never elapse while the clock is paused.
-        ("group.consumer.assignment.interval.ms", "0"),
-        ("group.share.assignment.interval.ms", "0"),
-        ("group.streams.assignment.interval.ms", "0"),
-        ("group.streams.initial.rebalance.delay.ms", "0"),
-        ("offsets.topic.num.partitions", "1"),
-        ("transaction.state.log.num.partitions", "1"),
-        ("share.coordinator.state.topic.num.partitions", "1"),
-        ("default.replication.factor", &replicas),
-        ("offsets.topic.replication.factor", &replicas),
-        ("transaction.state.log.replication.factor", &replicas),
-        ("share.coordinator.state.topic.replication.factor", &replicas),
-        ("min.insync.replicas", in_sync),
-        ("transaction.state.log.min.isr", in_sync),
-        ("share.coordinator.state.topic.min.isr", in_sync),
-    ];
-    let mut values: BTreeMap<String, String> =
-        defaults.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-    for key in [
-        "node.id",
-        "listeners",
-        "advertised.listeners",
-        "process.roles",
-        "log.dirs",
-        "controller.quorum.voters",
-    ] {
-        if plan.config.contains_key(key) {
-            return Err(format!("{key} is set by the lab: remove it"));
-        }
-    }
-    values.extend(plan.config.clone());
-    BrokerConfig::from_static(values).map_err(|error| error.to_string())
 }
 
 impl VirtualCluster {
@@ -339,7 +295,7 @@ impl VirtualCluster {
             stop(nodes).await;
             return Err(error);
         }
-        let bootstrap: Vec<_> = addresses.iter().map(|(host, port)| format!("{host}:{port}")).collect();
+        let bootstrap: Vec<_> = nodes.values().filter_map(Node::address).collect();
         let cluster = Arc::new(Self {
             name: name.to_owned(),
             faults,
@@ -387,17 +343,10 @@ impl VirtualCluster {
         };
         let is_last = addresses.len() + 1 == usize::try_from(plan.nodes).unwrap_or(0);
         let (port, reserved) = reserve_port().unzip();
-        let listener = Listener {
-            kind: ListenerKind::Both,
-            name: LISTENER.to_owned(),
-            protocol: SecurityProtocol::Plaintext,
-            host: HOST.to_owned(),
-            port: port.unwrap_or(0),
-            advertised: None,
-        };
+        let config = config::of_node(plan, node_id)?;
         let settings = Settings {
-            config: config(plan, node_id)?,
-            listeners: vec![listener],
+            listeners: config::listeners(plan, &config, port.unwrap_or(0))?,
+            config,
             controllers: match addresses.first() {
                 None => Controllers::ThisNode,
                 Some(_) => Controllers::Bootstrap(addresses.to_owned()),

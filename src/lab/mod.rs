@@ -1,7 +1,8 @@
 //! The lab: isolated in-process test clusters, each with its own address, topics and groups. Tests can inject faults
 //! and inspect state.
 //!
-//! - [`Lab`] creates and deletes clusters; [`cluster`]: their in-memory brokers; [`voters`]: their quorum;
+//! - [`Lab`] creates and deletes clusters; [`cluster`]: their in-memory brokers; [`config`]: their settings;
+//!   [`voters`]: their quorum;
 //! - [`clock`]: their virtual clock; [`registry`]: their schema registry;
 //! - [`snapshots`]: saved states to reset to; [`readers`]: where consumers resume after a reset;
 //! - [`events`]: events that a test can trigger; [`condition`]: conditions that it can wait for;
@@ -12,6 +13,7 @@
 mod clock;
 pub mod cluster;
 mod condition;
+mod config;
 mod events;
 mod http;
 mod readers;

@@ -5,14 +5,15 @@ import type { Socket } from 'node:net'
 import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
 import { binary } from './binary.js'
+import { type Config, entries, topicList, type Topics, WARNING } from './settings.js'
 
 export { binary }
 
 export interface KafkaOptions {
-  /** Topics to create: `orders`, `orders:3`, `orders:3:compact`. */
-  topics?: string[]
+  /** Topics to create: `orders`, `orders:3`, `orders:3:compact`, or `{ orders: 3 }`. */
+  topics?: Topics
   /** Broker configuration, such as `{ 'log.retention.ms': 60000 }`. */
-  config?: Record<string, string | number | boolean>
+  config?: Config
   /** Directory that keeps the data after the broker has stopped. */
   dataDir?: string
   /** Port for clients; a free one by default. */
@@ -46,6 +47,7 @@ export interface KafkaBroker extends AsyncDisposable {
 type Klamm = ChildProcessByStdio<Writable, Readable, Readable>
 
 const READY = /^klamm ready: kafka=(\S+)(?: admin=(\S+))?(?: schema-registry=(\S+))?/
+const OPTIONS: (keyof KafkaOptions)[] = ['topics', 'config', 'dataDir', 'port', 'lab', 'keep', 'startTimeout']
 const LOG_LINES = 50
 const START_TIMEOUT_MS = 60_000
 const STOP_TIMEOUT_MS = 30_000
@@ -56,8 +58,8 @@ function commandLine({ port = 0, dataDir, topics = [], config = {}, lab = false,
     ...(keep ? [] : ['--end-with-stdin']),
     ...(dataDir === undefined ? ['--ephemeral'] : ['--data-dir', dataDir]),
     ...(lab ? ['--lab'] : []),
-    ...topics.flatMap((topic) => ['--topic', topic]),
-    ...Object.entries(config).flatMap(([key, value]) => ['--override', `${key}=${String(value)}`]),
+    ...topicList(topics).flatMap((topic) => ['--topic', topic]),
+    ...entries(config).flatMap(([key, value]) => ['--override', `${key}=${String(value)}`]),
   ]
 }
 
@@ -72,10 +74,19 @@ async function terminate(klamm: Klamm): Promise<void> {
 
 /** Starts a broker and resolves when it is ready. Unless it is to be kept, it exits with this process, even if that is killed. */
 export async function startKafka(options: KafkaOptions = {}): Promise<KafkaBroker> {
+  for (const name of Object.keys(options).filter((name) => !OPTIONS.some((known) => known === name))) {
+    console.warn(`${WARNING}${name} is an unknown option: expected ${OPTIONS.join(', ')}`)
+  }
   // The broker then ignores the KAFKA_* variables of the application under test.
   const shared = process.env.KLAMM_SHARED_ENVIRONMENT ?? ''
   const registry = process.env.KLAMM_SCHEMA_REGISTRY ?? ''
-  const env = { ...process.env, KLAMM_SHARED_ENVIRONMENT: shared || '1', KLAMM_SCHEMA_REGISTRY: registry || 'on-demand' }
+  const env = {
+    ...process.env,
+    KLAMM_SHARED_ENVIRONMENT: shared || '1',
+    KLAMM_SCHEMA_REGISTRY: registry || 'on-demand',
+    // Makes the broker prefer configured listeners, print warnings, and leave this process's group.
+    KLAMM_TEST_HELPER: '1',
+  }
   // The broker exits when its standard input closes, so it outlives this process only if it is to be kept.
   const klamm: Klamm = spawn(binary(), commandLine(options), { env, stdio: ['pipe', 'pipe', 'pipe'] })
   const lines: string[] = []
@@ -88,6 +99,7 @@ export async function startKafka(options: KafkaOptions = {}): Promise<KafkaBroke
   let timer: NodeJS.Timeout | undefined
   const [kafka, adminUrl, schemaRegistryUrl] = await new Promise<[string, string, string]>((resolve, reject) => {
     createInterface(klamm.stdout).on('line', (line) => {
+      if (line.startsWith(WARNING)) console.warn(line)
       const ready = READY.exec(line)
       if (ready) resolve([ready[1] ?? '', ready[2] ?? '', ready[3] ?? ''])
     })

@@ -2,14 +2,15 @@ import { execFile } from 'node:child_process'
 import { Agent, request } from 'node:http'
 import { binary, startKafka } from './index.js'
 import { fromLine, toLine, type Line, type NewRecord, type StoredRecord } from './records.js'
+import { type Config, entries, topicList, type Topics, WARNING } from './settings.js'
 
 export type { Data, NewRecord, StoredRecord } from './records.js'
 
 export interface ClusterOptions {
-  /** Topics to create: `orders`, `orders:3`, `orders:3:compact`. */
-  topics?: string[]
+  /** Topics to create: `orders`, `orders:3`, `orders:3:compact`, or `{ orders: 3 }`. */
+  topics?: Topics
   /** Broker configuration, such as `{ 'log.retention.ms': 60000 }`. */
-  config?: Record<string, string | number | boolean>
+  config?: Config
   /** Number of brokers; 1 by default. */
   nodes?: number
   /** YAML file with topics, schemas, records, offsets and ACLs that the cluster begins with. */
@@ -56,7 +57,7 @@ export interface Clock {
    */
   forward(by: string): Promise<string[]>
   /** Puts the clock forward to a time such as `2027-01-01T00:00:00Z`, and returns what was removed or expired. */
-  to(time: string): Promise<string[]>
+  to(time: string | Date): Promise<string[]>
 }
 
 /** Cluster for a test. */
@@ -151,15 +152,19 @@ async function send(agent: Agent | false, method: string, path: string, body?: u
  * Makes a cluster for a test. It ends with `close()`, with `await using`, or with this process.
  * With KLAMM_KEEP=1 it stays, and a line on standard error says where.
  */
-export async function kafka({ seed, ...wishes }: ClusterOptions = {}): Promise<TestCluster> {
+export async function kafka({ seed, topics, config, ...others }: ClusterOptions = {}): Promise<TestCluster> {
+  const wishes = { ...others, topics: topicList(topics ?? []), config: Object.fromEntries(entries(config ?? {})), keep: KEEP }
+  if ('keep' in others) console.warn(`${WARNING}keep has no effect: set KLAMM_KEEP=1`)
   // The cluster ends when this connection closes, however that comes.
   const connection = new Agent({ keepAlive: true, maxSockets: 1 })
-  const made = (await send(connection, 'POST', '/lab/clusters', { ...wishes, keep: KEEP })) as {
+  const made = (await send(connection, 'POST', '/lab/clusters', wishes)) as {
     name: string
     bootstrap_servers: string
     /** The lab of an older klamm has none. */
     schema_registry_url?: string
+    warnings?: string[]
   }
+  for (const warning of made.warnings ?? []) console.warn(WARNING + warning)
   if (KEEP) console.error(`klamm keeps cluster ${made.name} at ${made.bootstrap_servers}`)
   const ask = (method: string, path: string, body?: unknown) =>
     send(false, method, `/lab/clusters/${encodeURIComponent(made.name)}${path}`, body)
@@ -188,7 +193,7 @@ export async function kafka({ seed, ...wishes }: ClusterOptions = {}): Promise<T
       async stop() { await change('stop') },
       async go() { await change('go') },
       forward: (by) => change(`forward ${by}`),
-      to: (time) => change(`to ${time}`),
+      to: (time) => change(`to ${typeof time === 'string' ? time : time.toISOString()}`),
     },
     seed: async (file) => fill(made.bootstrap_servers, file, await now()),
     async produce(topic, ...records) { await ask('POST', recordsOf(topic), { records: records.map(toLine) }) },

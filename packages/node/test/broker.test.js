@@ -34,6 +34,12 @@ test('an error shows the log', async () => {
   await assert.rejects(startKafka({ config: { 'num.partitions': 'many' } }), /exited with code 1:\n.*num\.partitions/)
 })
 
+test('an unknown option is reported', async (t) => {
+  const warn = t.mock.method(console, 'warn', () => {})
+  await (await startKafka({ topic: ['orders'] })).stop()
+  assert.match(warn.mock.calls[0].arguments[0], /topic is an unknown option: expected topics,/)
+})
+
 test('the command names a KLAMM_BIN that is missing, and finds one on the PATH', () => {
   const run = (KLAMM_BIN) => spawnSync('node_modules/.bin/klamm', ['hello'], { env: { ...process.env, KLAMM_BIN }, encoding: 'utf8' })
   const { status, stderr } = run('/missing')

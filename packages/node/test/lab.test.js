@@ -105,3 +105,14 @@ test('records come back as they were written', async (t) => {
   await cluster.close()
   await assert.rejects(cluster.requests(), /unknown cluster/)
 })
+
+test('settings can be Maps, and a time a Date', async () => {
+  const cluster = await kafka({ topics: new Map([['orders', 3]]), config: new Map([['message.max.bytes', 200]]) })
+  await cluster.produce('orders', { value: 'apples', partition: 2 })
+  await assert.rejects(cluster.produce('orders', { value: 'x'.repeat(200) }), /large/i)
+  const later = new Date(Date.now() + 86_400_000)
+  await cluster.clock.stop()
+  await cluster.clock.to(later)
+  assert.deepEqual(await cluster.clock.now(), later)
+  await cluster.close()
+})

@@ -100,6 +100,10 @@ impl VirtualCluster {
         let client = || self.client_of(&event.caller);
         let done = match event.name {
             "compact" => self.compact(&*client().await?, event).await,
+            "create-topic" => {
+                let topic = NewTopic::new(event.value("topic"), event.number("partitions")?.unwrap_or(1), -1);
+                topic.create(&*client().await?).await.map_err(told)
+            }
             "delete-records" => Self::delete_records(&*client().await?, event).await,
             "disk-full" => {
                 let time = duration(event.value("for"))?;

@@ -23,9 +23,9 @@ use serde_json::{Value, json};
 use super::clock::ClockChange;
 use super::cluster::{Plan, VirtualCluster};
 use super::condition::Condition;
-use super::{Lab, LabError};
+use super::{Lab, LabError, config};
 use crate::admin::lease::Lease;
-use crate::cli::topic;
+use crate::cli::{raised_replication, split_topics, topic};
 use crate::faults::rule::{Action, Event, Rule, duration};
 use body::{Body, Parameters};
 use klamm_client::cluster::Cluster;
@@ -155,7 +155,8 @@ enum Setting {
     Flag(bool),
 }
 
-fn plan(lab: &Lab, request: &NewCluster) -> Result<Plan, Refusal> {
+/// Returns the plan of a cluster, and warnings about the parts of the request that have no effect.
+fn plan(lab: &Lab, request: &NewCluster) -> Result<(Plan, Vec<String>), Refusal> {
     let from = request.from.as_ref().map(|name| lab.find_snapshot(name)).transpose()?;
     let nodes = match request.nodes {
         Some(_) if from.is_some() => {
@@ -164,37 +165,50 @@ fn plan(lab: &Lab, request: &NewCluster) -> Result<Plan, Refusal> {
         None => from.as_ref().map_or(1, |snapshot| i32::try_from(snapshot.nodes.len()).unwrap_or(i32::MAX)),
         Some(nodes) => nodes,
     };
-    let mut topics = Vec::new();
-    for spec in request.topics.iter().flatten() {
+    let (mut topics, mut warnings) = (Vec::new(), Vec::new());
+    for spec in request.topics.iter().flatten().flat_map(|list| split_topics(list)) {
         let seed = topic(spec).map_err(|error| invalid(error.to_string().replace("--topic ", "topic ")))?;
+        let mut factor = raised_replication(spec, 0);
+        if factor.take_if(|factor| i32::from(*factor) > nodes).is_some() {
+            warnings.push(format!(
+                "the replication factor in topic {spec} has no effect: the cluster has fewer nodes"
+            ));
+        }
         topics.push(NewTopic {
             partitions: seed.partitions,
+            replication_factor: factor.unwrap_or(-1),
             configs: seed.configs.into_iter().map(|(key, value)| (key, Some(value))).collect(),
             ..NewTopic::with_defaults(seed.name)
         });
     }
-    let mut config = from.as_ref().map(|snapshot| snapshot.config.clone()).unwrap_or_default();
+    let mut given = BTreeMap::new();
     for (key, value) in request.config.iter().flatten() {
         let text = match value {
             Setting::Text(text) => text.clone(),
             Setting::Number(number) => number.to_string(),
             Setting::Flag(flag) => flag.to_string(),
         };
-        config.insert(key.clone(), text);
+        given.insert(key.clone(), text);
     }
+    warnings.extend(config::warnings(&given));
+    let mut config = from.as_ref().map(|snapshot| snapshot.config.clone()).unwrap_or_default();
+    config.retain(|key, _| !config::ADDRESS_KEYS.contains(&key.as_str()));
+    config.extend(given);
     let seed = request.seed.unwrap_or_default();
-    Ok(Plan { nodes, config, topics, seed, from })
+    Ok((Plan { nodes, config, topics, seed, from }, warnings))
 }
 
 async fn create(State(lab): State<Arc<Lab>>, Extension(lease): Extension<Lease>, bytes: Bytes) -> Answer {
     let request: NewCluster = body::object(&bytes)?;
-    let plan = plan(&lab, &request)?;
+    let (plan, warnings) = plan(&lab, &request)?;
     let cluster = lab.create(request.name, plan).await?;
     cluster.metadata_applied().await;
     if request.keep != Some(true) {
         lab.delete_with(&lease, &cluster.name);
     }
-    Ok(answer(StatusCode::CREATED, &described(&cluster)))
+    let mut created = described(&cluster);
+    created["warnings"] = json!(warnings);
+    Ok(answer(StatusCode::CREATED, &created))
 }
 
 async fn show(State(lab): State<Arc<Lab>>, Path(name): Path<String>) -> Answer {

@@ -33,7 +33,9 @@ pub use files::{
 pub(crate) use files::{directory_builder, permissions};
 pub use machine::{boot_id, host_name, local_addresses, page_cache_id};
 pub use mount::{Mount, mount_table};
-pub use process::{IoCounters, command_in_own_group, is_write_denied, replace_process, user_id};
+pub use process::{
+    IoCounters, command_in_own_group, is_write_denied, leave_process_group, replace_process, user_id,
+};
 pub(crate) use process::{OpenFilesLimit, exit, send_datagram};
 pub(crate) use signals::stop_signals;
 pub use signals::{Interrupts, terminate};

@@ -37,6 +37,12 @@ pub fn command_in_own_group(program: &Path) -> Command {
     command
 }
 
+/// Moves this process into a group of its own, which gets no signals from the terminal.
+pub fn leave_process_group() {
+    // This fails only for the leader of a session, which has its own group already.
+    let _ = rustix::process::setpgid(None, None);
+}
+
 /// Soft and hard limit of open files; `None` is unlimited.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OpenFilesLimit {

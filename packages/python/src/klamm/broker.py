@@ -6,6 +6,7 @@ import os
 import re
 import subprocess
 import threading
+import warnings
 from collections import deque
 from collections.abc import Iterable, Mapping
 from pathlib import Path
@@ -19,6 +20,9 @@ READY = re.compile(
 # Makes the broker ignore the KAFKA_* variables of the application under test.
 SHARED_ENVIRONMENT = "KLAMM_SHARED_ENVIRONMENT"
 SCHEMA_REGISTRY = "KLAMM_SCHEMA_REGISTRY"
+# Makes the broker prefer configured listeners, print warnings, and leave this process's group.
+TEST_HELPER = "KLAMM_TEST_HELPER"
+WARNING = "klamm warning: "
 LOG_LINES = 50
 STOP_SECONDS = 30.0
 
@@ -27,13 +31,24 @@ class BrokerError(RuntimeError):
     """The broker is not running. The message ends with its last log lines."""
 
 
+def topic_list(topics: Iterable[str] | Mapping[str, int]) -> list[str]:
+    """Returns topics in the broker's notation, from one string, several, or a mapping of names to partitions."""
+    if isinstance(topics, Mapping):
+        return [f"{name}:{partitions}" for name, partitions in topics.items()]
+    listed = [topics] if isinstance(topics, str) else list(topics)
+    for topic in listed:
+        if not isinstance(topic, str):
+            raise TypeError(f'topic {topic!r} is not a string: use ["orders:3"] or {{"orders": 3}}')
+    return listed
+
+
 class Broker:
     """A Kafka broker that runs during a `with` block, or from `start()` to `stop()`."""
 
     def __init__(
         self,
         *,
-        topics: Iterable[str] = (),
+        topics: Iterable[str] | Mapping[str, int] = (),
         config: Mapping[str, object] | None = None,
         data_dir: str | Path | None = None,
         port: int = 0,
@@ -45,7 +60,7 @@ class Broker:
         self._arguments += [] if keep else ["--end-with-stdin"]
         self._arguments += ["--ephemeral"] if data_dir is None else ["--data-dir", str(data_dir)]
         self._arguments += ["--lab"] if lab else []
-        for topic in [topics] if isinstance(topics, str) else topics:
+        for topic in topic_list(topics):
             self._arguments += ["--topic", topic]
         for key, value in (config or {}).items():
             text = str(value).lower() if isinstance(value, bool) else str(value)
@@ -54,6 +69,7 @@ class Broker:
         self._process: subprocess.Popen[str] | None = None
         self._readers: list[threading.Thread] = []
         self._log: deque[str] = deque(maxlen=LOG_LINES)
+        self._warnings: list[str] = []
         # Set by the line that announces readiness, or by the end of the output.
         self._announced = threading.Event()
         self._kafka = ""
@@ -89,11 +105,12 @@ class Broker:
         return "\n".join(self._log)
 
     def start(self) -> Broker:
-        """Starts the broker and returns when it is ready."""
+        """Starts the broker and returns when it is ready. Warns of settings without effect, such as unknown keys."""
         if self._process is not None:
             raise BrokerError("the broker was started already: call stop() first")
         self._announced.clear()
         self._log.clear()
+        self._warnings.clear()
         # The broker exits when its standard input closes, so it outlives this process only if it is to be kept.
         self._process = process = subprocess.Popen(
             [str(binary()), *self._arguments],
@@ -101,6 +118,7 @@ class Broker:
                 **os.environ,
                 SHARED_ENVIRONMENT: os.environ.get(SHARED_ENVIRONMENT) or "1",
                 SCHEMA_REGISTRY: os.environ.get(SCHEMA_REGISTRY) or "on-demand",
+                TEST_HELPER: "1",
             },
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
@@ -114,7 +132,14 @@ class Broker:
         ]
         for reader in self._readers:
             reader.start()
-        announced = self._announced.wait(self._start_timeout)
+        try:
+            announced = self._announced.wait(self._start_timeout)
+            for warning in self._warnings if self._kafka else ():
+                warnings.warn(f"klamm: {warning}", stacklevel=2)
+        except BaseException:
+            # An interrupt, or a warning that is configured as an error: no `with` block will stop the broker.
+            self.stop()
+            raise
         if not self._kafka:
             self.stop()
             problem = f"exited with code {process.returncode}" if announced else "was not ready in time"
@@ -161,6 +186,8 @@ class Broker:
     def _read_output(self, process: subprocess.Popen[str]) -> None:
         assert process.stdout is not None
         for line in process.stdout:
+            if line.startswith(WARNING):
+                self._warnings.append(line[len(WARNING) :].rstrip())
             ready = READY.match(line)
             if ready:
                 self._kafka = ready["kafka"]

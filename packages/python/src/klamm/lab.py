@@ -13,14 +13,14 @@ import weakref
 from collections.abc import Iterable, Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from types import TracebackType
 from typing import Any
 from urllib.parse import quote, urlencode, urlsplit
 
 from klamm.binary import binary
-from klamm.broker import Broker
+from klamm.broker import Broker, topic_list
 from klamm.records import Record, encode, parse
 
 # Seconds for an answer beyond those for which the broker waits.
@@ -114,15 +114,22 @@ class Clock:
         """Lets the clock run again."""
         self._set("go")
 
-    def forward(self, time: str) -> list[str]:
-        """Puts the clock forward, such as by `7d`, and returns what was removed or expired.
+    def forward(self, time: str | timedelta) -> list[str]:
+        """Puts the clock forward, such as by `7d` or a timedelta, and returns what was removed or expired.
 
         Members of groups stay, unless `7d sessions=expire` says otherwise.
         """
+        if isinstance(time, timedelta):
+            time = f"{round(time / timedelta(milliseconds=1))}ms"
         return self._set(f"forward {time}")
 
-    def to(self, time: str) -> list[str]:
-        """Puts the clock forward to a time such as `2027-01-01T00:00:00Z`, and returns what was removed or expired."""
+    def to(self, time: str | datetime) -> list[str]:
+        """Puts the clock forward to a time such as `2027-01-01T00:00:00Z`, and returns what was removed or expired.
+
+        A datetime without a time zone is local time.
+        """
+        if isinstance(time, datetime):
+            time = time.astimezone(timezone.utc).isoformat(timespec="milliseconds")
         return self._set(f"to {time}")
 
     def _set(self, change: str) -> list[str]:
@@ -151,6 +158,13 @@ class Kafka:
         # The registry starts when its first client connects. The lab of an older klamm has none.
         self.schema_registry_url: str = cluster.get("schema_registry_url", "")
         self.clock = Clock(self)
+        try:
+            for warning in cluster.get("warnings", ()):
+                warnings.warn(f"klamm: {warning}", stacklevel=3)
+        except Warning:
+            # Warnings are configured as errors, so nobody gets this object to close it.
+            self.close()
+            raise
 
     def fault(self, rule: str, **words: object) -> Fault:
         """Adds a rule such as `Produce topic=orders after cut`. Words can also be given by name."""
@@ -299,7 +313,7 @@ class Lab:
     def kafka(
         self,
         *,
-        topics: Iterable[str] = (),
+        topics: Iterable[str] | Mapping[str, int] = (),
         config: Mapping[str, object] | None = None,
         nodes: int | None = None,
         name: str | None = None,
@@ -311,7 +325,7 @@ class Lab:
         If the returned object is dropped, the cluster also ends when the lab has no room for a new one.
         """
         wishes: dict[str, object] = {
-            "topics": [topics] if isinstance(topics, str) else list(topics),
+            "topics": topic_list(topics),
             "config": dict(config or {}),
             "nodes": nodes,
             "name": name,

@@ -7,11 +7,13 @@ import json
 import socket
 import socketserver
 import threading
+import warnings
 from collections.abc import Generator, Iterator
 from typing import Any
 
 import pytest
 
+from klamm.broker import topic_list
 from klamm.lab import KEPT, Kafka, Lab, LabError
 
 # Options that `@pytest.mark.kafka(…)` takes.
@@ -79,10 +81,25 @@ def kafka_lab(request: pytest.FixtureRequest) -> Iterator[Lab]:
 
 
 def _wishes(request: pytest.FixtureRequest) -> dict[str, Any]:
-    marker = request.node.get_closest_marker("kafka")
-    if marker and marker.args:
-        raise TypeError('the marker kafka takes only named arguments, as in @pytest.mark.kafka(topics=["orders"])')
-    return dict(marker.kwargs) if marker else {}
+    """Combines the markers of a test, its class and its module. The closest one decides each topic, key and option."""
+    wishes: dict[str, Any] = {}
+    topics: dict[str, list[str]] = {}
+    config: dict[str, object] = {}
+    for marker in reversed(list(request.node.iter_markers("kafka"))):
+        if marker.args:
+            raise TypeError('the marker kafka takes only named arguments, as in @pytest.mark.kafka(topics=["orders"])')
+        # A snapshot determines the number of nodes.
+        for option, excluded in (("nodes", "from_snapshot"), ("from_snapshot", "nodes")):
+            if marker.kwargs.get(option) is not None:
+                wishes.pop(excluded, None)
+        wishes.update(marker.kwargs)
+        config.update(marker.kwargs.get("config") or {})
+        # The lab refuses a topic that one marker names twice.
+        own: dict[str, list[str]] = {}
+        for topic in topic_list(marker.kwargs.get("topics", ())):
+            own.setdefault(topic.partition(":")[0], []).append(topic)
+        topics.update(own)
+    return {**wishes, "topics": [topic for named in topics.values() for topic in named], "config": config}
 
 
 @pytest.fixture
@@ -104,6 +121,17 @@ def kafka_session(kafka_lab: Lab) -> Iterator[Kafka]:
     """One cluster for all tests that use this fixture."""
     with kafka_lab.kafka() as cluster:
         yield cluster
+
+
+def pytest_runtest_call(item: pytest.Item) -> None:
+    """Warns of a marker on a test that has only the shared cluster."""
+    fixtures = getattr(item, "fixturenames", ())
+    if item.get_closest_marker("kafka") and "kafka_session" in fixtures and "kafka" not in fixtures:
+        warnings.warn(
+            "the marker kafka has no effect on kafka_session: use the fixture kafka, "
+            "or a session fixture of your own with kafka_lab.kafka(…)",
+            stacklevel=1,
+        )
 
 
 def _line(request: dict[str, Any]) -> str:
