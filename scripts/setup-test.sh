@@ -74,7 +74,7 @@ ecosystem() {
   # Apache Kafka with its console tools, and the release before, for clusters that are being upgraded.
   set_up integration/peer/fetch
   KAFKA_VERSION=4.3.1 set_up integration/peer/fetch
-  for setup in integration/{frameworks,clients}/*/setup integration/{console,manual,lab,release}/setup; do set_up "$setup"; done
+  for setup in integration/{frameworks,clients}/*/setup integration/{console,manual,lab,helpers,release}/setup; do set_up "$setup"; done
 }
 
 [ "$#" != 0 ] || set -- system core ecosystem

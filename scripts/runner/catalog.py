@@ -20,6 +20,7 @@ SUITES = {
     "console": "integration/console/run --durations=0",
     "manual": "integration/manual/run -n 2 --durations=0",
     "release": "integration/release/run --durations=0 test_action.py test_release.py",
+    "rehearsal": "integration/release/rehearsal/run --durations=0",
     "packages": "make test-packages-debug",
     "static_packages": "env -u KLAMM_BIN make test-packages",
     "kubernetes": "env -u KLAMM_BIN make test-kubernetes",
@@ -32,10 +33,12 @@ RUN_BY = {
     "suite::console": ["integration/console/*.py"],
     "suite::manual": ["integration/manual/*.py"],
     "suite::release": ["integration/release/test_action.py", "integration/release/test_release.py"],
+    "suite::rehearsal": ["integration/release/rehearsal/*"],
     "suite::packages": ["packages/python/tests/*", "packages/node/test/*", "packages/java/test/*"],
     "suite::static_packages": [f"integration/release/test_chart{part}.py" for part in ("", "_pods", "_upgrades")],
     "suite::kubernetes": ["integration/kubernetes/*.py"],
     "it::lab::tests_break_their_own_clusters": ["integration/lab/test_*.py"],
+    "it::helpers::no_helper_overrides_or_drops_a_setting": ["integration/helpers/test_*.py"],
     "it::lab::the_go_module_does_the_same": ["packages/go/*"],
 }
 # Ways to skip a test in pytest and unittest, Go, JUnit and node:test.

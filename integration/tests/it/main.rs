@@ -30,6 +30,7 @@ mod frameworks_spark;
 mod frameworks_streams;
 mod frameworks_ui;
 mod full_disk;
+mod helpers;
 mod interop;
 mod kafka_tools;
 mod kerberos;
