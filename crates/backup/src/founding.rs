@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use crate::error::{BackupError, Result, at, failed};
 use crate::layout::{self, DYNAMIC_TLS, SINGLE_VOTER};
-use crate::repair::{Logs, PartitionKey, Repairs, Reset, logs_of};
+use crate::repair::{Logs, PartitionKey, Repairs, Reset, commit_all, logs_of};
 use crate::target::STAGING;
 use klamm_base::error::StorageError;
 use klamm_base::process::private;
@@ -159,6 +159,7 @@ pub(crate) fn found(store: Store, identity: &Identity, original: &Image, repairs
     (image.brokers, image.controllers) = Default::default();
     let mut image = only_node(&image, log.local(), log.logs())?;
     repairs.apply(&image, log.logs())?;
+    commit_all(&image, log.logs())?;
     let is_broker = |id: &NodeId| original.brokers.contains_key(id) || !original.controllers.contains_key(id);
     let brokers: Vec<_> =
         identity.voters.iter().copied().filter(|id| *id == identity.node_id || is_broker(id)).collect();

@@ -149,6 +149,14 @@ impl Manifest {
         self.nodes.iter().fold(0, |sum, node| sum.saturating_add(node.bytes()))
     }
 
+    /// Id of a backup of format 2. Each has files of its own, which are named after it.
+    pub fn id(&self) -> Option<String> {
+        self.files()
+            .filter_map(|file| second_of(file.object.strip_prefix(FILES)?.strip_prefix('/')?))
+            .max()
+            .map(id_at)
+    }
+
     pub fn created_ms(&self) -> TimestampMs {
         self.created.parse().map_or(0, jiff::Timestamp::as_millisecond)
     }

@@ -35,8 +35,9 @@ pub fn print(output: &mut (dyn Write + Send), partitions: &[Restored]) -> io::Re
         };
         vec![topic.to_string(), partition.to_string(), start, end, source]
     };
+    let is_internal = |topic: &str| is_internal_topic(topic) || topic == klamm_remote::TOPIC;
     let is_shown =
-        |one: &&Restored| one.is_behind || one.offsets.is_none() || !is_internal_topic(&one.partition.topic);
+        |one: &&Restored| one.is_behind || one.offsets.is_none() || !is_internal(&one.partition.topic);
     let rows: Vec<_> = partitions.iter().filter(is_shown).map(row).collect();
     if !rows.is_empty() {
         print_padded(output, &COLUMNS, &rows)?;

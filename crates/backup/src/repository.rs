@@ -131,9 +131,17 @@ impl Repository {
         self.get(name)?.map(|text| Manifest::parse(&self.show(name), &text)).transpose()
     }
 
+    /// Falls back to the copy that the newest manifest has.
     pub fn manifest(&self, id: &str) -> Result<Manifest> {
         let name = manifest_name(id);
-        self.read(&name)?.ok_or_else(|| damaged(&self.show(&name), "is missing"))
+        let copy = || self.only_manifest().ok()?.filter(|copy| copy.id().as_deref() == Some(id));
+        let found = self.read(&name).or_else(|error| copy().map(Some).ok_or(error))?;
+        found.ok_or_else(|| damaged(&self.show(&name), "is missing"))
+    }
+
+    /// True if the backup's own manifest cannot be parsed.
+    pub fn has_invalid_manifest(&self, id: &str) -> bool {
+        matches!(self.read(&manifest_name(id)), Err(BackupError::Failed(_)))
     }
 
     /// Returns the backup of an earlier release, or one that is all that is left of a series.

@@ -84,7 +84,8 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
     let source_ms = source_ms.or(extension.as_ref().map(|one| one.taken_ms)).unwrap_or(now_ms);
     let replaced = extension.as_ref().map_or(&[][..], |one| &one.replaced);
     let mut repairs = Repairs::plan_with(&image, &logs, Reset::All, replaced)?;
-    let schemas = remote.as_ref().map_or(&[][..], |remote| &remote.schemas);
+    let keeps_schemas = order.kept_topics.iter().any(|name| name == klamm_registry::TOPIC);
+    let schemas = remote.as_ref().filter(|_| !keeps_schemas).map_or(&[][..], |remote| &remote.schemas);
     if !schemas.is_empty() || backed.iter().flat_map(|one| &one.manifest.nodes).any(|node| node.has_registry)
     {
         let former = own.store().properties().node_id;

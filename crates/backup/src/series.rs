@@ -63,10 +63,7 @@ impl Contents {
         let (mut contents, sizes) = (Self::default(), repository.list(FILES)?);
         let exists = |entry: &Entry| manifest::is_object(&entry.object) && entry.seems_intact(&sizes);
         if let Some(id) = ids.last() {
-            // A corrupt manifest must not stop the backups while its copy is intact.
-            let Manifest { nodes, identities, .. } = kept_manifest(repository, id).or_else(|error| {
-                repository.only_manifest().ok().flatten().filter(|copy| copy.format == FORMAT).ok_or(error)
-            })?;
+            let Manifest { nodes, identities, .. } = kept_manifest(repository, id)?;
             contents.identities = identities;
             contents.nodes = nodes.iter().map(|node| node.id).collect();
             nodes
@@ -156,6 +153,11 @@ impl<'a> Run<'a> {
         let name = format!("{id}-{:08x}", rand::random::<u32>());
         repository.put(WRITER, name.clone().into())?;
         let contents = Contents::read(repository)?;
+        // This run will replace the intact copy.
+        if let Some(newest) = repository.ids()?.pop().filter(|newest| repository.has_invalid_manifest(newest))
+        {
+            repository.put(&manifest_name(&newest), json(&repository.manifest(&newest)?)?)?;
+        }
         let progress = Mutex::new((contents.uploaded.0.values().cloned().collect(), Instant::now()));
         let run = Self { repository, contents, id, name, progress };
         run.save_progress()?;

@@ -60,8 +60,9 @@ impl Partition {
         }
     }
 
-    /// Queues the state under the lock, so that it is ordered with appends, truncations and the deletion.
-    fn checkpoint(&self) {
+    /// Queues a write of the high watermark. It holds the lock, so that it is ordered with appends, truncations and the
+    /// deletion.
+    pub fn checkpoint(&self) {
         let mut inner = self.inner.lock();
         inner.is_checkpoint_due = false;
         if inner.is_deleted {

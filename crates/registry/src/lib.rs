@@ -30,7 +30,7 @@ pub use config::Level;
 pub use error::Code;
 pub use parsed::AnySchema;
 pub use record::{Record, Unreadable, check_key};
-pub use state::{Applied, Merge, Merged, Registry, Settings};
+pub use state::{Applied, Merged, Registry, Replay, Settings};
 pub use validate::{Part, Strategy, Validation, Validator, Violation};
 pub use wire::SchemaId;
 

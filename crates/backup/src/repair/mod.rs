@@ -16,7 +16,7 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use klamm_base::error::StorageError;
-use klamm_base::types::Offset;
+use klamm_base::types::{Offset, TimestampMs};
 use klamm_config::TopicConfig;
 use klamm_log::{AppendError, LeaderAssignment, LogManager, Marker, Origin, Partition, ReadUpTo};
 use klamm_metadata::Image;
@@ -53,7 +53,7 @@ pub struct Repairs {
     pub(crate) committed: BTreeMap<(Arc<str>, Arc<str>, i32), Offset>,
     /// Highest schema id that is reserved, in the default context.
     schema_id: Option<i32>,
-    /// New names of those subjects in tiered storage whose versions differ from the backup's.
+    /// See [`klamm_registry::Merged::renamed`].
     renamed_subjects: BTreeMap<String, String>,
 }
 
@@ -141,6 +141,14 @@ pub(crate) fn append<'a>(
     Ok(())
 }
 
+/// Makes every record readable. A leader whose followers are still copying cannot advance an outdated high watermark.
+pub(crate) fn commit_all(image: &Image, manager: &LogManager) -> Result<(), StorageError> {
+    for key in logs_of(image, manager).into_keys() {
+        lead(image, manager, key)?.checkpoint();
+    }
+    manager.store().commit_blocking(Ops::new(), Durability::Disk)
+}
+
 fn lead(
     image: &Image,
     manager: &LogManager,
@@ -185,7 +193,7 @@ impl fmt::Display for Repairs {
         for (subject, name) in &self.renamed_subjects {
             writeln!(
                 f,
-                "Warning: subject {subject:?} was deleted and registered again. It keeps the backup's versions, and {name:?} has the bucket's."
+                "Warning: versions of subject {subject:?} were permanently deleted. Restored records may need them, so {name:?} has them."
             )?;
         }
         self.schema_id
@@ -195,7 +203,13 @@ impl fmt::Display for Repairs {
 
 /// Entry of a coordinator's topic.
 enum Entry {
-    Record { offset: Offset, key: Bytes, value: Option<Bytes>, transaction: Option<i64> },
+    Record {
+        offset: Offset,
+        timestamp: TimestampMs,
+        key: Bytes,
+        value: Option<Bytes>,
+        transaction: Option<i64>,
+    },
     Marker(Marker),
 }
 
@@ -221,7 +235,8 @@ fn replay<E: fmt::Display>(
         for record in batch.records().map_err(|error| damaged(log, &error))? {
             let record = record.map_err(|error| damaged(log, &error))?;
             let Some(key) = record.key else { continue };
-            let entry = Entry::Record { offset: record.offset, key, value: record.value, transaction };
+            let (offset, timestamp) = (record.offset, record.timestamp);
+            let entry = Entry::Record { offset, timestamp, key, value: record.value, transaction };
             visit(entry).map_err(|error| damaged(log, &error))?;
         }
         Ok(())

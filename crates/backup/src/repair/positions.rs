@@ -33,7 +33,7 @@ impl Offsets {
     fn add(&mut self, entry: Entry) -> Result<(), RecordError> {
         match entry {
             Entry::Marker(marker) => self.end(&marker),
-            Entry::Record { offset, key, value, transaction } => {
+            Entry::Record { offset, key, value, transaction, .. } => {
                 if let Some(Record::Offset { group_id, topic, partition, value }) =
                     Record::decode(key, value)?
                 {

@@ -4,12 +4,12 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use super::{Entry, Logs, Repairs, replay};
-use klamm_base::error::StorageError;
+use crate::error::{Result, failed};
 use klamm_base::types::TimestampMs;
 use klamm_log::LogManager;
 use klamm_metadata::Image;
 use klamm_protocol::batch::RecordView;
-use klamm_registry::{Merge, Merged, TOPIC};
+use klamm_registry::{Merged, Replay, TOPIC};
 
 /// Number of ids to skip after the highest known one, besides one for each second of the source's age.
 const IDS_SKIPPED: i32 = 100_000;
@@ -17,15 +17,15 @@ const IDS_SKIPPED: i32 = 100_000;
 const FIRST_SECOND: i64 = 1_767_225_600;
 
 impl Repairs {
-    /// Adds what the `newer` records have beyond the log. Creates a missing log in `own`.
+    /// Combines the log with the `other` copy of it. Creates a missing log in `own`.
     pub(crate) fn add_schemas(
         &mut self,
         image: &Image,
         logs: &mut Logs,
         own: &LogManager,
-        newer: &[RecordView],
+        other: &[RecordView],
         (source_ms, now_ms): (TimestampMs, TimestampMs),
-    ) -> Result<(), StorageError> {
+    ) -> Result<()> {
         // The registry does not use a topic with more partitions.
         let Some(topic) = image.topics.get(TOPIC).filter(|topic| topic.partition_count() == 1) else {
             return Ok(());
@@ -34,20 +34,26 @@ impl Repairs {
             Some(log) => Arc::clone(log),
             None => own.create(TOPIC, topic.id, 0, Arc::default())?,
         };
-        let mut merge = Merge::default();
+        let (mut restored, mut copy) = (Replay::default(), Replay::default());
         replay(&log, |entry| {
-            if let Entry::Record { key, value, .. } = entry {
-                merge.add_restored(&key, value.as_deref());
+            if let Entry::Record { key, value, timestamp, .. } = entry {
+                restored.add(&key, value.as_deref(), timestamp);
             }
             Ok::<_, Infallible>(())
         })?;
         logs.insert((topic.id, 0), log);
-        for record in newer {
-            merge.add_newer(record.key.as_deref().unwrap_or_default(), record.value.as_deref());
+        for record in other {
+            copy.add(record.key.as_deref().unwrap_or_default(), record.value.as_deref(), record.timestamp);
         }
         let least = i32::try_from((now_ms / 1_000 - FIRST_SECOND).max(0)).unwrap_or(i32::MAX / 2);
         let age = i32::try_from((now_ms.saturating_sub(source_ms) / 1_000).max(0)).unwrap_or(0);
-        let Merged { records, renamed, reserved_id } = merge.finish(IDS_SKIPPED.saturating_add(age), least);
+        let Merged { records, renamed, reserved_id } =
+            restored.merge(&copy, IDS_SKIPPED.saturating_add(age), least).or_else(|id| {
+                failed(format!(
+                    "id {id} has different schemas in the backup and in tiered storage, as after a deletion of {TOPIC}. To \
+                     restore the backup's, add --keep-topic {TOPIC}, and name the topics whose newer records need the others"
+                ))
+            })?;
         let records = records.into_iter().map(|record| (record.key.into(), record.value.map(Into::into)));
         self.records.entry((topic.id, 0)).or_default().extend(records);
         (self.schema_id, self.renamed_subjects) = (Some(reserved_id), renamed);

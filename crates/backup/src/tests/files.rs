@@ -199,6 +199,8 @@ fn a_wrong_manifest_is_refused() {
     let id = running.repository().ids().unwrap().remove(0);
     let (file, good) =
         (running.path("backup").join(manifest_name(&id)), running.repository().manifest(&id).unwrap());
+    // Its copy would replace it.
+    fs::remove_file(running.path("backup").join(crate::repository::NEWEST)).unwrap();
     let refused = |text: &str, change: &dyn Fn(&mut Manifest)| {
         let mut manifest = good.clone();
         change(&mut manifest);

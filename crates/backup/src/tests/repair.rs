@@ -19,7 +19,9 @@ use klamm_coordinator::share_state::share_state_record::{self, Snapshot, Update,
 use klamm_coordinator::share_state::types::{SharePartition, StateBatch};
 use klamm_coordinator::transaction::state::Transaction;
 use klamm_coordinator::transaction::transaction_record;
-use klamm_log::{LogManager, LogSettings, Marker, OffsetQuery, Origin, Partition, ReadUpTo};
+use klamm_log::{
+    LeaderAssignment, LogManager, LogSettings, Marker, OffsetQuery, Origin, Partition, ReadUpTo,
+};
 use klamm_metadata::Image;
 use klamm_protocol::batch::{BatchBuilder, TRANSACTIONAL};
 use klamm_records::metadata_record::{PartitionRecord, TopicRecord};
@@ -301,4 +303,24 @@ fn the_most_advanced_replica_is_copied_with_its_state() {
     assert_eq!(state(&copy).5, Ok(Some(2)));
     let aborted = copy.read(0, usize::MAX, true, ReadUpTo::LastStable).unwrap().aborted;
     assert_eq!(aborted, Some(vec![(PRODUCER, 0), (PRODUCER, 3)]));
+}
+
+#[test]
+fn a_restore_stores_the_end_of_a_log_as_its_high_watermark() {
+    let Replicas { mut image, manager, _scratch } = Replicas::new();
+    let log = manager.get(topic_id(TOPIC), 0).unwrap();
+    let (replicas, isr) = (vec![0, 1], vec![0, 1]);
+    assert!(log.lead(LeaderAssignment { leader_epoch: 1, replicas, isr, ..LeaderAssignment::default() }));
+    append(&log, BatchBuilder::new().record(1, None, None));
+    assert_eq!(log.offsets().high_watermark, 0);
+    let alone = PartitionRecord {
+        partition_epoch: 1,
+        ..image.topics.get(TOPIC).unwrap().partition(0).unwrap().to_record(topic_id(TOPIC), 0)
+    };
+    image.apply(&alone.into()).unwrap();
+    crate::repair::commit_all(&image, &manager).unwrap();
+    let store = manager.store().clone();
+    drop((log, manager));
+    let reopened = LogManager::open(store, Clock::virtual_at(1_000), LogSettings::default()).unwrap();
+    assert_eq!(reopened.get(topic_id(TOPIC), 0).unwrap().offsets().high_watermark, 1);
 }

@@ -189,12 +189,13 @@ fn files_that_fail_verification_are_copied_again() {
 }
 
 #[test]
-fn an_unreadable_newest_manifest_does_not_stop_the_backups() {
+fn an_unreadable_newest_manifest_is_repaired_from_its_copy() {
     let running = Running::new();
     add_blob_file(&running, 0);
     running.backup(FREELY).unwrap();
     let newest = running.repository().ids().unwrap().remove(0);
     fs::write(running.path("backup/manifests").join(newest + ".json"), "{").unwrap();
-    assert_eq!(downloads(&running), 0);
     running.restore(FREELY).unwrap();
+    assert_eq!(downloads(&running), 0);
+    running.backup_on(keep(3)).unwrap();
 }

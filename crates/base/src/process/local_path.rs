@@ -14,6 +14,11 @@ pub fn check(what: &str, path: &Path) -> Result<(), String> {
     let text = path.to_string_lossy();
     // Files of variables and properties keep the quotes.
     let text = text.trim_start_matches(['"', '\'', ' ']);
+    if let Some((store, _)) = text.split_once("//").filter(|(store, _)| STORES.contains(store)) {
+        return Err(format!(
+            "{what} must be the path of a local directory, not a URL without its colon ({store}//…)"
+        ));
+    }
     let Some((prefix, rest)) = text.split_once(':') else { return Ok(()) };
     let is_digit = |character: char| character.is_ascii_digit();
     let is_store = STORES.iter().any(|store| store.eq_ignore_ascii_case(prefix));
@@ -49,6 +54,7 @@ mod tests {
         for url in [
             "s3://secret",
             "S3:secret",
+            "s3//secret",
             " s3://secret",
             "127.0.0.1:/secret",
             "me@host:secret",

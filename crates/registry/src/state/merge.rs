@@ -1,19 +1,25 @@
-//! Repairs a registry that is restored from a backup: adds what a newer copy of its log has, and reserves ids.
+//! Repairs a registry that is restored from a backup: combines it with another copy of its log, and reserves ids.
+//!
+//! The result is the state of the later copy. It also keeps the versions that only the earlier one has, as restored records
+//! may have their ids.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Registry, Settings, Version};
+use super::{Records, Registry, Settings, Version};
 use crate::config::Level;
 use crate::definition::Definition;
 use crate::json;
 use crate::record::{self, IdValue, Key, ModeValue, Record};
 use crate::subject::{self, ANY_CONTEXT, DEFAULT_CONTEXT};
 
-/// Two copies of `_schemas`.
-pub struct Merge {
-    restored: Registry,
-    newer: Registry,
-    /// Newer records of features that the state does not hold.
+/// A key with its value.
+type Pair = (Key, Vec<u8>);
+
+/// One copy of `_schemas`.
+pub struct Replay {
+    registry: Registry,
+    last_timestamp: i64,
+    /// Records of features that the state does not hold.
     foreign: Vec<Record>,
 }
 
@@ -21,108 +27,135 @@ pub struct Merge {
 #[derive(Debug)]
 pub struct Merged {
     pub records: Vec<Record>,
-    /// New names of the subjects that were permanently deleted and registered again. Records may have the ids of both, so
-    /// neither replaces the other.
+    /// For each subject of the later copy, the one that gets its permanently deleted versions.
     pub renamed: BTreeMap<String, String>,
     /// Highest reserved id of the default context.
     pub reserved_id: i32,
 }
 
-impl Default for Merge {
+impl Default for Replay {
     fn default() -> Self {
         let (cluster_id, version, commit_id) = Default::default();
         let settings = Settings { cluster_id, version, commit_id, level: Level::Backward, record_bytes: 0 };
-        let restored = Registry::new(settings);
-        Self { newer: restored.clone(), restored, foreign: Vec::new() }
+        Self { registry: Registry::new(settings), last_timestamp: i64::MIN, foreign: Vec::new() }
     }
 }
 
-/// An unreadable record has no effect, but for reserving its id.
-fn replay(registry: &mut Registry, key: &[u8], value: Option<&[u8]>) {
-    drop(registry.apply(Some(key), value, registry.next_offset, 0));
-}
-
-fn put(key: &Key, value: Vec<u8>) -> Record {
-    Record { key: key.encode(), value: Some(value) }
-}
-
-impl Merge {
-    /// Takes the next record of the restored log.
-    pub fn add_restored(&mut self, key: &[u8], value: Option<&[u8]>) {
-        replay(&mut self.restored, key, value);
-    }
-
-    /// Takes the next record of the newer log.
-    pub fn add_newer(&mut self, key: &[u8], value: Option<&[u8]>) {
-        replay(&mut self.newer, key, value);
+impl Replay {
+    /// Takes the next record. An unreadable one only reserves its id.
+    pub fn add(&mut self, key: &[u8], value: Option<&[u8]>, timestamp: i64) {
+        drop(self.registry.apply(Some(key), value, self.registry.next_offset, timestamp));
+        self.last_timestamp = timestamp.max(self.last_timestamp);
         if Key::decode(key) == Ok(Key::Association) {
             self.foreign.push(Record { key: key.to_vec(), value: value.map(<[u8]>::to_vec) });
         }
     }
 
-    /// Adds the newer versions, soft deletions, contexts and settings, and removes nothing. Afterwards each context skips
-    /// `skipped` ids, and gives only ids above `least`.
-    pub fn finish(self, skipped: i32, least: i32) -> Merged {
-        let Self { restored, newer, foreign: mut records } = self;
-        let is_replaced =
-            |new: &Version| restored.stored(&new.subject, new.number).is_some_and(|old| old.id != new.id);
-        let renamed: BTreeMap<_, _> = (newer.subjects.iter())
-            .filter_map(|(name, versions)| Some((name, versions.iter().find(|new| is_replaced(new))?.id)))
-            .map(|(name, id)| (name.clone(), format!("{name}.restored-{id}")))
-            .collect();
-        let name_of = |scope: &String| renamed.get(scope).unwrap_or(scope).clone();
+    /// Combines this restored log with another copy. Afterwards each context skips `skipped` ids, and gives only ids above
+    /// `least`.
+    ///
+    /// # Errors
+    /// Returns an id that has different schemas in the two.
+    pub fn merge(&self, other: &Self, skipped: i32, least: i32) -> Result<Merged, i32> {
+        let age = |copy: &Self| (copy.last_timestamp, copy.registry.next_offset);
+        let is_other_later = age(other) > age(self);
+        let (earlier, later) = if is_other_later {
+            (&self.registry, &other.registry)
+        } else {
+            (&other.registry, &self.registry)
+        };
+        let (mut wanted, renamed) = leftovers(earlier, later)?;
+        wanted.extend(settings(later).chain(in_order(later).into_iter().map(pair)));
 
-        let contexts =
-            newer.contexts.iter().map(|name| (Key::Context(name.clone()), record::context_value(name)));
-        let configs = (newer.configs.iter()).map(|(scope, config)| {
-            (Key::Config(name_of(scope)), record::scoped_value(&name_of(scope), &**config))
-        });
-        let modes = newer.modes.iter().map(|(scope, mode)| {
-            (
-                Key::Mode(name_of(scope)),
-                record::scoped_value(&name_of(scope), &ModeValue { mode: mode.clone() }),
-            )
-        });
-        let settings = contexts.chain(configs).chain(modes).filter(|(key, _)| !restored.has_value(key));
-        records.extend(settings.map(|(key, value)| put(&key, value)));
-
-        // In the order of the log, so that a reference precedes its users.
-        let mut versions: Vec<_> = newer.subjects.values().flatten().collect();
-        versions.sort_by_key(|version| version.offset);
-        for new in versions {
-            let name = name_of(&new.subject);
-            let version = match restored.stored(&name, new.number) {
-                None => moved(new, name, &renamed),
-                Some(old) if new.deleted && !old.deleted => Version { deleted: true, ..Version::clone(old) },
-                Some(_) => continue,
-            };
-            records.push(put(&Key::Schema(version.subject.clone(), version.number), version.value()));
-        }
+        let restored = &self.registry;
+        let present: BTreeSet<_> =
+            settings(restored).chain(in_order(restored).into_iter().map(pair)).collect();
+        let (mut tombstones, kept) = (Records::new(restored), BTreeSet::from_iter(&wanted));
+        present.iter().filter(|one| !kept.contains(one)).for_each(|(key, _)| tombstones.remove(key));
+        let added = wanted.into_iter().filter(|one| !present.contains(one));
 
         let mut highest = BTreeMap::from([(ANY_CONTEXT.to_owned(), 0)]);
-        for (context, ids) in restored.ids.iter().chain(&newer.ids) {
-            highest.insert(context.clone(), ids.highest.max(restored.highest_id(context)));
+        for (context, ids) in earlier.ids.iter().chain(&later.ids) {
+            highest.insert(context.clone(), ids.highest.max(earlier.highest_id(context)));
         }
         highest.values_mut().for_each(|id| *id = id.saturating_add(skipped).max(least));
         let reserved_id = highest[ANY_CONTEXT].max(highest.get(DEFAULT_CONTEXT).copied().unwrap_or(0));
-        let reserve =
-            |(context, id)| put(&Key::HighestId(context), json::to_text(&IdValue { id }).into_bytes());
-        records.extend(highest.into_iter().map(reserve));
-        Merged { records, renamed, reserved_id }
+        let reserve = |(context, id)| (Key::HighestId(context), json::to_text(&IdValue { id }).into_bytes());
+
+        let mut records = tombstones.finish();
+        let pairs = added.chain(highest.into_iter().map(reserve));
+        records.extend(pairs.map(|(key, value)| Record { key: key.encode(), value: Some(value) }));
+        records.extend(other.foreign.iter().filter(|_| is_other_later).cloned());
+        Ok(Merged { records, renamed, reserved_id })
     }
 }
 
-/// Returns a version under this subject, with references to the new names.
-fn moved(version: &Version, subject: String, renamed: &BTreeMap<String, String>) -> Version {
-    let mut definition = Definition::clone(&version.definition);
-    for reference in &mut definition.references {
-        if let Some(name) = renamed.get(&subject::relative_to(&version.subject, &reference.subject)) {
-            // Without a context, it would be in that of the referring subject.
-            let is_relative = subject::relative_to(&subject, name) == *name;
-            reference.subject = if is_relative { name.clone() } else { format!(":{DEFAULT_CONTEXT}:{name}") };
+fn settings(registry: &Registry) -> impl Iterator<Item = Pair> {
+    let contexts =
+        registry.contexts.iter().map(|name| (Key::Context(name.clone()), record::context_value(name)));
+    let configs = registry
+        .configs
+        .iter()
+        .map(|(scope, config)| (Key::Config(scope.clone()), record::scoped_value(scope, &**config)));
+    let modes = registry.modes.iter().map(|(scope, mode)| {
+        (Key::Mode(scope.clone()), record::scoped_value(scope, &ModeValue { mode: mode.clone() }))
+    });
+    contexts.chain(configs).chain(modes)
+}
+
+/// In the order of the log, so that a reference precedes its users.
+fn in_order(registry: &Registry) -> Vec<&Version> {
+    let mut versions: Vec<&Version> = registry.subjects.values().flatten().map(AsRef::as_ref).collect();
+    versions.sort_by_key(|version| version.offset);
+    versions
+}
+
+fn pair(version: &Version) -> Pair {
+    (Key::Schema(version.subject.clone(), version.number), version.value())
+}
+
+/// Returns what stays of the earlier copy, and the new names. A subject that the later one lacks stays as it was.
+fn leftovers(earlier: &Registry, later: &Registry) -> Result<(Vec<Pair>, BTreeMap<String, String>), i32> {
+    let is_gone = |subject: &str| !earlier.versions(subject).is_empty() && later.versions(subject).is_empty();
+    let (mut kept, mut renamed, mut moved) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
+    for old in in_order(earlier) {
+        let same_id = later.with_id(subject::context(&old.subject), old.id).first();
+        if same_id.is_some_and(|new| new.definition.text != old.definition.text) {
+            return Err(old.id);
+        }
+        let is_present = later.stored(&old.subject, old.number).is_some_and(|new| new.id == old.id);
+        if is_gone(&old.subject) {
+            kept.push((old, old.subject.clone()));
+        } else if !is_present && (same_id.is_none() || !earlier.referrers(old).is_empty()) {
+            let name = format!("{}.restored-{}", old.subject, old.id);
+            kept.push((old, renamed.entry(old.subject.clone()).or_insert(name).clone()));
+            moved.insert((old.subject.clone(), old.number));
         }
     }
-    let is_unchanged = subject == version.subject && definition == *version.definition;
-    let original = version.original.clone().filter(|_| is_unchanged);
-    Version { subject, definition: definition.into(), original, ..version.clone() }
+    let new_name =
+        |subject: String, number| renamed.get(&subject).filter(|_| moved.contains(&(subject, number)));
+    let versions = kept.into_iter().map(|(old, subject)| {
+        let mut definition = Definition::clone(&old.definition);
+        for reference in &mut definition.references {
+            if let Some(name) =
+                new_name(subject::relative_to(&subject, &reference.subject), reference.version)
+            {
+                // Without a context, it would be in that of the referring subject.
+                let is_relative = subject::relative_to(&subject, name) == *name;
+                reference.subject =
+                    if is_relative { name.clone() } else { format!(":{DEFAULT_CONTEXT}:{name}") };
+            }
+        }
+        let original =
+            old.original.clone().filter(|_| subject == old.subject && definition == *old.definition);
+        pair(&Version { subject, definition: definition.into(), original, ..old.clone() })
+    });
+    let is_needed =
+        |(key, _): &Pair| !matches!(key, Key::Config(scope) | Key::Mode(scope) if !is_gone(scope));
+    let pairs = settings(earlier)
+        .filter(is_needed)
+        .chain(versions)
+        .filter(|(key, _)| !later.has_value(key))
+        .collect();
+    Ok((pairs, renamed))
 }

@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 pub use append::Records;
 pub use apply::Applied;
 use imbl::{OrdMap, OrdSet};
-pub use merge::{Merge, Merged};
+pub use merge::{Merged, Replay};
 use uuid::Uuid;
 
 use crate::cache::{self, Cache};

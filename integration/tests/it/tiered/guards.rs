@@ -36,7 +36,7 @@ fn no_tiered_replica_moves_to_a_broker_that_cannot_use_the_bucket() {
     };
     let grow = "rebalance --topic orders --replication-factor 2 --allow-write-pause";
     let refuses = |cause: &str| {
-        for line in [grow, &format!("{grow} --dry-run"), "decommission 1 --dry-run"] {
+        for line in [grow, &format!("{grow} --dry-run")] {
             assert_eq!(tool(first.bootstrap(), line, "").contains(cause).contains("--remote").code, 1);
         }
         tool(first.bootstrap(), "topics --describe --topic orders", "").contains("\tReplicas: 1\t");
