@@ -1,7 +1,7 @@
 //! The columns of a topic's table, and how a record's bytes become their values.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::de::IgnoredAny;
@@ -14,15 +14,13 @@ use crate::table::hex;
 use klamm_protocol::batch::RecordView;
 use klamm_registry::{Part, SchemaId, Strategy};
 use klamm_registry_client::{ByWriter, Client, Decoder, History, Notation, Schema, Source};
-use klamm_schema::value::connect::{self, Envelope};
-use klamm_schema::value::{Reading, Shape};
+use klamm_schema::value::connect::Envelope;
+use klamm_schema::value::{Envelopes, Reading, Shape};
 
 /// Declared type of the columns that hold JSON. It has numeric affinity, so a number is stored and compared as one.
 pub(crate) const JSON_TYPE: &str = "JSON";
 /// `SQLITE_JSON_MAX_DEPTH`: SQLite calls deeper JSON malformed.
 const JSON_DEPTH_MAX: usize = 1_000;
-/// Bytes of the schemas of Connect's envelopes that are kept.
-const ENVELOPE_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub(crate) enum Column {
@@ -128,9 +126,8 @@ pub(crate) struct Contents {
     topic: String,
     registry: Option<(Decoder, History)>,
     keys: ByWriter<Option<Shape>>,
-    /// Of the keys and of the values so far that carry their own schema.
-    shapes: [Option<Shape>; 2],
-    envelopes: [HashMap<String, Shape>; 2],
+    /// Of keys and of values.
+    envelopes: [Envelopes; 2],
 }
 
 fn widen(known: &mut Option<Shape>, shape: Option<Shape>) {
@@ -144,13 +141,14 @@ impl Contents {
             registry: registry
                 .map(|client| (Decoder::guessing(Arc::clone(&client)), History::new(client, topic, reading))),
             keys: ByWriter::default(),
-            shapes: [None, None],
             envelopes: Default::default(),
         }
     }
 
     pub fn shapes(&self) -> Shapes {
-        let [mut key, mut value] = self.shapes.clone();
+        let [mut key, mut value] = self.envelopes.each_ref().map(|side| side.shape().cloned());
+        let mut differing = self.envelopes[1].differing().clone();
+        differing.extend(self.registry.iter().flat_map(|(_, history)| history.differing()));
         for shape in self.keys.values() {
             widen(&mut key, shape.clone());
         }
@@ -160,7 +158,7 @@ impl Contents {
         Shapes {
             key: key.unwrap_or_default(),
             value: value.unwrap_or_default(),
-            differing: self.registry.as_ref().map(|(_, history)| history.differing()).unwrap_or_default(),
+            differing,
             members: Vec::new(),
         }
     }
@@ -174,16 +172,16 @@ impl Contents {
     /// Text may carry its own schema.
     fn text<'a>(&mut self, side: usize, text: &'a str) -> Content<'a> {
         let Some(envelope) = Envelope::split(text) else { return Content::Text(text) };
-        let known = &mut self.envelopes[side];
-        if !known.contains_key(envelope.schema()) {
-            if known.len() * envelope.schema().len() > ENVELOPE_BYTES_MAX {
-                known.clear();
-            }
-            let shape = known.entry(envelope.schema().to_owned()).or_insert(envelope.shape());
-            widen(&mut self.shapes[side], Some(shape.clone()));
+        match self.envelopes[side].read(&envelope) {
+            Ok((plain, None)) => Content::Decoded(plain),
+            Ok((written, Some(resolved))) => Content::Evolved { written, resolved },
+            Err(reason) => Content::Undecoded(reason.into()),
         }
-        let plain = envelope.convert(&known[envelope.schema()], connect::to_plain);
-        plain.map_or_else(|error| Content::Undecoded(error.to_string().into()), Content::Decoded)
+    }
+
+    /// Reads later values that carry their own schema in terms of this one.
+    pub fn resolve_as(&mut self, newest: &Envelope<'_>) {
+        self.envelopes[1].resolve_as(newest);
     }
 
     /// # Errors

@@ -10,6 +10,7 @@ use klamm_client::reader::{Extent, Scan};
 use klamm_protocol::batch::RecordView;
 use klamm_registry::Part;
 use klamm_registry_client::{Client, Format};
+use klamm_schema::value::connect::Envelope;
 use klamm_schema::value::{Field, Reading, Shape};
 
 /// Partitions to look at, and offsets at each of their ends.
@@ -22,6 +23,12 @@ pub(crate) struct Sample {
     contents: Contents,
     names: BTreeSet<String>,
     problem: Option<String>,
+    /// The latest record whose value carries its own schema.
+    newest: Option<RecordView>,
+}
+
+fn envelope(record: &RecordView) -> Option<Envelope<'_>> {
+    Envelope::split(str::from_utf8(record.value.as_ref()?).ok()?)
 }
 
 impl Sample {
@@ -30,10 +37,16 @@ impl Sample {
             contents: Contents::new(registry, topic, Reading::AsNewest),
             names: BTreeSet::new(),
             problem: None,
+            newest: None,
         }
     }
 
     pub async fn add(&mut self, record: &RecordView, bytes_max: usize) -> Result<(), Error> {
+        if self.newest.as_ref().is_none_or(|newest| newest.timestamp <= record.timestamp)
+            && envelope(record).is_some()
+        {
+            self.newest = Some(record.clone());
+        }
         match self.contents.decode(record, Part::Value, bytes_max).await? {
             Some(text @ Content::Text(_)) => {
                 self.names.extend(text.members().take(NAMES_MAX - self.names.len()))
@@ -69,6 +82,9 @@ impl Sample {
 
     /// The decoder continues to read the topic, with the types found so far.
     pub async fn finish(mut self) -> Result<(Described, Contents), Error> {
+        if let Some(newest) = self.newest.as_ref().and_then(envelope) {
+            self.contents.resolve_as(&newest);
+        }
         let mut declared = self.contents.shapes().value;
         // The sample may lack some types of an Avro union, or be empty.
         if let Some(schema) = self.contents.latest().await?

@@ -137,7 +137,7 @@ impl Topic {
     }
 
     /// The lowercase names and the types of all columns, in their order.
-    pub fn columns(&self, topic: usize, schema: &'static str) -> Vec<(String, Term<'_>)> {
+    pub fn columns<'a>(&'a self, topic: usize, schema: &'static str) -> Vec<(String, Term<'a>)> {
         let declared = self.declared.iter().map(|column| {
             (
                 column.name(),
@@ -152,12 +152,16 @@ impl Topic {
                 },
             )
         });
-        let fields = self.named.iter().flatten().map(|name| (name.as_str(), self.field(name).kind));
-        let term = |name, kind| Term {
-            origin: Some(Origin { topic, schema, sql: quoted(name) }),
-            ..Term::new(quoted(name), kind)
+        let fields = self.named.iter().flatten().map(|name| (name.as_str(), self.field(name)));
+        let column = |(name, Term { kind, constants, .. }): (&str, Term<'a>)| {
+            let origin = Some(Origin { topic, schema, sql: quoted(name) });
+            (name.to_ascii_lowercase(), Term { origin, constants, ..Term::new(quoted(name), kind) })
         };
-        declared.chain(fields).map(|(name, kind)| (name.to_ascii_lowercase(), term(name, kind))).collect()
+        declared
+            .map(|(name, kind)| (name, Term::new(String::new(), kind)))
+            .chain(fields)
+            .map(column)
+            .collect()
     }
 
     fn alter(&self, database: &Connection, change: impl Fn(&str) -> String) -> Result<(), Error> {

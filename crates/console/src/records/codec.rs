@@ -11,8 +11,8 @@ use crate::ui::format::count;
 use klamm_protocol::batch::RecordView;
 use klamm_registry::{Part, SchemaId, Strategy};
 use klamm_registry_client::{Client, Decoded, Decoder, Error, Format, History, Notation, Source};
-use klamm_schema::value::connect::{Envelope, to_plain};
-use klamm_schema::value::{Reading, Shape};
+use klamm_schema::value::connect::Envelope;
+use klamm_schema::value::{Envelopes, Reading};
 
 /// `None` for bytes that are shown as they are.
 pub(crate) type Decoding = Option<Result<Content, Error>>;
@@ -87,8 +87,7 @@ pub(crate) struct Codec {
     history: Option<History>,
     /// Failure of the registry. It is not asked again, as each record would wait for its timeout.
     outage: Option<Error>,
-    /// The schema in the last Connect envelope of a key and of a value.
-    envelopes: [(String, Shape); 2],
+    envelopes: [Envelopes; 2],
 }
 
 #[derive(Deserialize)]
@@ -150,7 +149,11 @@ impl Codec {
 
     /// Names whose meaning depends on the schema version, in the values so far.
     pub(crate) fn differing(&self) -> Vec<String> {
-        self.history.iter().flat_map(History::differing).collect()
+        self.history
+            .iter()
+            .flat_map(History::differing)
+            .chain(self.envelopes[1].differing().clone())
+            .collect()
     }
 
     pub(crate) async fn read(&mut self, record: RecordView) -> Read {
@@ -188,11 +191,7 @@ impl Codec {
         if !members.starts_with(br#""schema""#) || self.encodings[side] != Encoding::Automatic {
             return None;
         }
-        let (envelope, last) = (Envelope::split(str::from_utf8(bytes).ok()?)?, &mut self.envelopes[side]);
-        if last.0 != envelope.schema() {
-            *last = (envelope.schema().to_owned(), envelope.shape());
-        }
-        let text = envelope.convert(&last.1, to_plain).ok()?;
+        let (text, _) = self.envelopes[side].read(&Envelope::split(str::from_utf8(bytes).ok()?)?).ok()?;
         let payload = serde_json::from_str::<Payload<'_>>(&text).ok()?.payload.get().to_owned();
         Some(Content { text, encoding: Encoding::Text, schema: None, payload: Some(payload), resolved: None })
     }

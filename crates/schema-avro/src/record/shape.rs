@@ -45,7 +45,7 @@ fn non_null(types: &Types, branches: &[Id]) -> impl Iterator<Item = Id> {
 }
 
 fn describe(types: &Types, id: Id, nesting: &mut Nesting) -> Shape {
-    let uuid = || Shape::Text(Uuid::nil().to_string());
+    let uuid = || Shape::text(&Uuid::nil().to_string());
     match types.logical(id) {
         Some(Logical::Decimal { scale, .. }) => return Shape::Decimal(Some(scale)),
         Some(Logical::BigDecimal | Logical::VariableDecimal) => return Shape::Decimal(None),
@@ -84,8 +84,10 @@ fn describe(types: &Types, id: Id, nesting: &mut Nesting) -> Shape {
             })
         }
         Kind::Named(named) => match &named.body {
-            Body::Enum { symbols, .. } => Shape::Text(symbols.get(0).unwrap_or_default().to_owned()),
-            Body::Fixed(size) => Shape::Text("\0".repeat(SAMPLE_BYTES.min(*size))),
+            Body::Enum { symbols, .. } => {
+                Shape::enumeration(symbols.get(0).unwrap_or_default(), symbols.iter())
+            }
+            Body::Fixed(size) => Shape::text(&"\0".repeat(SAMPLE_BYTES.min(*size))),
             Body::Record(record) => nesting.enter(Some(&named.name.full), record.fields.len(), |nesting| {
                 Shape::record(
                     &named.name.full,

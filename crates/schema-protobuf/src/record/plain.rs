@@ -108,7 +108,7 @@ pub fn shape(message: &MessageDescriptor, nesting: &mut Nesting) -> Shape {
         (DATE, _) => Shape::Time(Temporal::DATE),
         (TIME_OF_DAY, _) => Shape::Time(TIME),
         ("google.protobuf.Timestamp", _) => Shape::Time(time::Kind::Utc.with_digits(0)),
-        ("google.protobuf.Duration", _) => Shape::Text("0s".to_owned()),
+        ("google.protobuf.Duration", _) => Shape::text("0s"),
         (_, Form::Formatted) => Shape::TEXT,
         (_, Form::Variant | Form::Any) => Shape::Any,
         (_, Form::Unwrapped) => nesting.enter(Some(name), 1, |nesting| {
@@ -124,7 +124,10 @@ fn field(declared: &FieldDescriptor, nesting: &mut Nesting) -> Field {
     let item = |nesting: &mut Nesting| match declared.kind() {
         Kind::Message(entry) if declared.is_map() => field(&entry.map_entry_value_field(), nesting).shape,
         Kind::Message(message) => shape(&message, nesting),
-        Kind::Enum(constants) => Shape::Text(constants.default_value().name().to_owned()),
+        Kind::Enum(constants) => Shape::enumeration(
+            constants.default_value().name(),
+            constants.values().map(|one| one.name().to_owned()),
+        ),
         Kind::String | Kind::Bytes => Shape::TEXT,
         Kind::Bool => Shape::Boolean,
         Kind::Double | Kind::Float => Shape::Float,

@@ -196,7 +196,10 @@ fn describe(schema: &Json, nesting: &mut Nesting) -> Shape {
             Shape::record(
                 text("name"),
                 fields.filter_map(|field| {
-                    Some(Field::new(field.get("field")?.as_str()?, describe(field, nesting)))
+                    let (name, shape) = (field.get("field")?.as_str()?, describe(field, nesting));
+                    let default = field.get("default").and_then(|stored| to_plain(&shape, stored).ok());
+                    let default = default.map(|plain| plain.to_text(Dialect::Standard));
+                    Some(Field { default, ..Field::new(name, shape) })
                 }),
             )
         }),

@@ -222,7 +222,7 @@ impl Resolver {
             return change;
         }
         let change = Change::Symbols(symbols);
-        Some(if matches!(old.shape, Shape::Text(_) | Shape::Integer) {
+        Some(if matches!(old.shape, Shape::Text { .. } | Shape::Integer) {
             change
         } else {
             Change::Items(change.into())

@@ -82,8 +82,8 @@ impl Document<'_> {
             ("string", _) => match schema.get("format").and_then(Json::as_str) {
                 Some("date") => Shape::Time(Temporal::DATE),
                 Some("date-time") => Shape::Time(Kind::Utc.with_digits(0)),
-                Some("uuid") => Shape::Text("00000000-0000-0000-0000-000000000000".to_owned()),
-                _ => Shape::Text(example(schema).unwrap_or_default().to_owned()),
+                Some("uuid") => Shape::text("00000000-0000-0000-0000-000000000000"),
+                _ => Shape::text(example(schema).unwrap_or_default()),
             },
             ("array", _) => nesting.enter(None, 2, |nesting| Shape::Array(inner("items", nesting))),
             ("object", None) => {

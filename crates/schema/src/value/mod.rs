@@ -4,6 +4,7 @@
 
 pub mod connect;
 pub mod decimal;
+mod envelopes;
 mod evolution;
 mod json_schema;
 mod shape;
@@ -11,6 +12,7 @@ mod shape;
 mod tests;
 pub mod time;
 
+pub use envelopes::Envelopes;
 pub use evolution::{Evolution, Reading};
 pub use shape::{Field, Nesting, Record, Shape};
 

@@ -1,6 +1,6 @@
 //! The types of a record in the plain notation.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +11,8 @@ use crate::json::{Dialect, Json};
 const DEPTH_MAX: usize = 24;
 const TYPES_MAX: usize = 50_000;
 const RECURSIONS_MAX: usize = 3;
+/// A larger enum is described as any text.
+const ENUM_BYTES_MAX: usize = 1 << 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub enum Shape {
@@ -21,8 +23,12 @@ pub enum Shape {
     Float,
     /// With the scale, if all values have the same.
     Decimal(Option<i64>),
-    /// With a valid value.
-    Text(String),
+    Text {
+        /// A valid value.
+        example: String,
+        /// All values of an enum; empty for any other text.
+        constants: BTreeSet<String>,
+    },
     /// A time that is stored as a count of ticks.
     Ticks(Temporal),
     /// A time that is stored as text, or in parts.
@@ -96,7 +102,20 @@ impl Nesting {
 }
 
 impl Shape {
-    pub const TEXT: Self = Self::Text(String::new());
+    pub const TEXT: Self = Self::Text { example: String::new(), constants: BTreeSet::new() };
+
+    pub fn text(example: &str) -> Self {
+        Self::Text { example: example.to_owned(), constants: BTreeSet::new() }
+    }
+
+    pub fn enumeration(example: &str, constants: impl Iterator<Item = impl AsRef<str>>) -> Self {
+        let mut left = ENUM_BYTES_MAX;
+        let kept = constants.map(|name| {
+            left = left.checked_sub(name.as_ref().len() + size_of::<String>())?;
+            Some(name.as_ref().to_owned())
+        });
+        Self::Text { example: example.to_owned(), constants: kept.collect::<Option<_>>().unwrap_or_default() }
+    }
 
     pub fn record(name: &str, fields: impl Iterator<Item = Field>) -> Self {
         Self::Record(Record { name: Some(name.to_owned()), fields: fields.collect() })
@@ -135,7 +154,9 @@ impl Shape {
             (Self::Integer | Self::Float, Self::Decimal(scale))
             | (Self::Decimal(scale), Self::Integer | Self::Float) => Self::Decimal(scale),
             (Self::Integer, Self::Float) | (Self::Float, Self::Integer) => Self::Float,
-            (Self::Text(_), new @ Self::Text(_)) => new,
+            (Self::Text { constants: old, .. }, Self::Text { example, constants: new }) => {
+                Self::enumeration(&example, old.union(&new).filter(|_| !old.is_empty() && !new.is_empty()))
+            }
             (old, new) if old == new => new,
             // A logical type that is added later applies to the old numbers too, as for a consumer.
             (Self::Integer, Self::Ticks(time)) | (Self::Ticks(time), Self::Integer) => Self::Ticks(time),
@@ -164,7 +185,7 @@ impl Shape {
             }
             Self::Integer | Self::Decimal(_) => literal("0"),
             Self::Float => literal("0.0"),
-            Self::Text(example) => Json::String(example.clone()),
+            Self::Text { example, .. } => Json::String(example.clone()),
             Self::Ticks(time) | Self::Time(time) => Json::String(time.kind.example().to_owned()),
             Self::Nullable(_, inner) => inner.sample(),
             Self::Array(item) => Json::Array(known(item).into_iter().collect()),

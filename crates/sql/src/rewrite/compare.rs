@@ -17,9 +17,36 @@ pub enum Test {
     Order,
 }
 
+/// Values of different classes are never equal without a conversion.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Class {
+    Decimal,
+    Time,
+    Number,
+    Text,
+}
+
 impl<'a> Rewriter<'a, '_> {
     /// The first term is compared with each of the others.
-    pub(super) fn compare(&self, terms: &mut [Term<'a>], test: Test) -> Result<()> {
+    pub(super) fn compare(&mut self, terms: &mut [Term<'a>], test: Test) -> Result<()> {
+        if let (
+            Test::Equality,
+            Some((Term { origin: Some(origin), constants: Some(constants), .. }, others)),
+        ) = (test, terms.split_first())
+        {
+            let unknown = others
+                .iter()
+                .filter(|term| term.kind == Type::Text)
+                .filter_map(|term| term.literal.as_ref())
+                .filter(|text| !constants.contains(*text));
+            let warning = |text| {
+                (
+                    origin.topic,
+                    format!("the records' schemas have no enum constant '{text}', but {constants:?}"),
+                )
+            };
+            self.done.warnings.extend(unknown.map(warning));
+        }
         let mut known: Vec<_> = terms.iter_mut().filter(|term| term.kind != Type::Null).collect();
         if known.len() > 1 {
             unquote(&mut known)?;
@@ -79,8 +106,40 @@ impl<'a> Rewriter<'a, '_> {
         Ok(())
     }
 
+    /// `None` if it is not known.
+    pub(super) fn class(&self, term: &Term<'_>) -> Option<Class> {
+        match term.kind {
+            Type::Decimal(_) => Some(Class::Decimal),
+            Type::Time { .. } => Some(Class::Time),
+            Type::Number | Type::Epoch(_) => Some(Class::Number),
+            Type::Text | Type::DateText | Type::TimeText | Type::Key(_) => Some(Class::Text),
+            Type::Unknown | Type::Null | Type::Blob | Type::Json(_) => {
+                self.has_numbers(term).map(|has| if has { Class::Number } else { Class::Text })
+            }
+        }
+    }
+
+    /// Refuses a column of a set operation with numbers and with texts that could stand for them. A `UNION` may also
+    /// collect labels and aggregates.
+    pub(super) fn check_set(&self, name: &str, terms: &[&Term<'_>], is_union: bool) -> Result<()> {
+        let is_label = |term: &Term<'_>| {
+            is_union && term.origin.is_none()
+                || term.literal.as_ref().is_some_and(|text| parse_number(text).is_none())
+        };
+        let classes: Vec<_> =
+            terms.iter().filter(|term| !is_label(term)).filter_map(|term| self.class(term)).collect();
+        if classes.contains(&Class::Text)
+            && [Class::Number, Class::Decimal].iter().any(|one| classes.contains(one))
+        {
+            return refuse(format!(
+                "{name} is a number in one SELECT and a text in another, and those are never equal: convert one with CAST"
+            ));
+        }
+        Ok(())
+    }
+
     /// `None` if there are no values to look at.
-    pub(super) fn has_numbers(&self, term: &Term<'_>) -> Option<bool> {
+    fn has_numbers(&self, term: &Term<'_>) -> Option<bool> {
         let (Type::Unknown | Type::Json(_), Some(Origin { topic, schema, sql })) = (term.kind, &term.origin)
         else {
             return None;

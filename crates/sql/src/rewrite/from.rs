@@ -232,16 +232,7 @@ impl<'a> Rewriter<'a, '_> {
                 else {
                     continue;
                 };
-                let class = |term: &Term<'_>| match term.kind {
-                    Type::Decimal(_) => Some("a decimal"),
-                    Type::Time { .. } => Some("a time"),
-                    Type::Number | Type::Epoch(_) => Some("a number"),
-                    Type::Text | Type::DateText | Type::TimeText => Some("a text"),
-                    Type::Unknown | Type::Null | Type::Blob | Type::Json(_) | Type::Key(_) => {
-                        self.has_numbers(term).map(|has| if has { "a number" } else { "a text" })
-                    }
-                };
-                let (one, another) = (class(other), class(term));
+                let (one, another) = (self.class(other), self.class(term));
                 if one != another
                     && (one.and(another).is_some() || term.kind.is_packed() || other.kind.is_packed())
                 {

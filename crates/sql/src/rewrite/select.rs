@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use sqlite3_parser::ast::{Expr, Materialized, OneSelect, ResultColumn, Select, With};
+use sqlite3_parser::ast::{CompoundOperator, Expr, Materialized, OneSelect, ResultColumn, Select, With};
 
 use super::from::{Columns, Common, Scope, alias, reference};
 use super::term::unify;
@@ -98,7 +98,7 @@ impl<'a> Rewriter<'a, '_> {
         let compounds =
             select.body.compounds.iter().flatten().map(|next| (format!(" {}", next.operator), &next.select));
         let parts: Vec<_> = [(with, &select.body.select)].into_iter().chain(compounds).collect();
-        let mut arms = Vec::new();
+        let mut arms = Vec::<Arm<'a>>::new();
         self.scopes.push(Scope::default());
         for (before, part) in &parts {
             *self.scope() = Scope::default();
@@ -115,6 +115,18 @@ impl<'a> Rewriter<'a, '_> {
         after += &self.clause("LIMIT", select.limit.map(|limit| &limit.expr))?;
         after += &self.clause("OFFSET", select.limit.and_then(|limit| limit.offset.as_ref()))?;
         self.commons.truncate(outer);
+        let has = |wanted: fn(CompoundOperator) -> bool| {
+            select.body.compounds.iter().flatten().any(|next| wanted(next.operator))
+        };
+        if has(|operator| operator != CompoundOperator::UnionAll) {
+            let is_union =
+                !has(|operator| matches!(operator, CompoundOperator::Except | CompoundOperator::Intersect));
+            for (index, first) in arms[0].outputs.iter().enumerate() {
+                let terms: Vec<_> =
+                    arms.iter().filter_map(|arm| Some(&arm.outputs.get(index)?.term)).collect();
+                self.check_set(&first.name, &terms, is_union)?;
+            }
+        }
         arms.last_mut().into_iter().for_each(|last| last.after += &after);
         if arms.len() == 1 { Ok(Query { arms }) } else { Query { arms }.convert(unify) }
     }

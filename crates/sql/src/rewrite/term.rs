@@ -1,5 +1,7 @@
 //! A rewritten expression with its type, and its conversions.
 
+use std::collections::BTreeSet;
+
 use super::{Result, refuse};
 use klamm_schema::value::Shape;
 use klamm_schema::value::time::{Kind, Temporal};
@@ -70,6 +72,8 @@ pub struct Term<'a> {
     pub origin: Option<Origin>,
     /// The labels of the Avro union that it was taken from.
     pub labels: &'a [String],
+    /// All values of an enum.
+    pub constants: Option<&'a BTreeSet<String>>,
     /// The text that a time was packed from, which may have another zone.
     pub unpacked: Option<Box<Self>>,
     /// The same arithmetic on decimals, in case that the result meets one.
@@ -83,7 +87,12 @@ impl<'a> Term<'a> {
 
     /// The same value, as a column or a subquery.
     pub fn named(&self, sql: String) -> Self {
-        Self { origin: self.origin.clone(), labels: self.labels, ..Self::new(sql, self.kind) }
+        Self {
+            origin: self.origin.clone(),
+            labels: self.labels,
+            constants: self.constants,
+            ..Self::new(sql, self.kind)
+        }
     }
 
     pub fn wrap(&self, before: &str, after: &str, kind: Type<'a>) -> Self {
@@ -114,7 +123,9 @@ impl<'a> Term<'a> {
             Shape::Boolean | Shape::Integer => value(Type::Number),
             // JSON has infinity only as a string.
             Shape::Float => value(Type::Unknown).wrap("klamm_try_number(", ")", Type::Number),
-            Shape::Text(_) => value(Type::Text),
+            Shape::Text { constants, .. } => {
+                Self { constants: Some(constants).filter(|all| !all.is_empty()), ..value(Type::Text) }
+            }
             Shape::Decimal(scale) => self.wrap(
                 "klamm_decimal(",
                 &format!(" -> {path})"),

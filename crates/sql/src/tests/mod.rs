@@ -57,18 +57,22 @@ async fn compute(context: &Context, sql: &str, batches: &Batches, bounds: &Bound
         })
         .collect()
     };
+    let mut sampled = std::collections::HashMap::new();
     let describe = async |topic: &str| {
         let mut sample = Sample::new(None, topic);
         for (_, record) in records(topic) {
             sample.add(&record, usize::MAX).await?;
         }
-        Ok(sample.finish().await?.0)
+        let (described, contents) = sample.finish().await?;
+        sampled.insert(topic.to_owned(), contents);
+        Ok(described)
     };
     let (mut worker, sources) = Worker::start(sql, context.limits, describe).await?;
     let mut inputs = Vec::new();
     for source in &sources {
+        let unsampled = || Contents::new(None, &source.topic, Reading::AsWritten);
         let mut loader =
-            Loader::new(&mut worker, source, Contents::new(None, &source.topic, Reading::AsWritten));
+            Loader::new(&mut worker, source, sampled.remove(&source.topic).unwrap_or_else(unsampled));
         for (partition, record) in records(&source.topic) {
             loader.add(partition, &record).await?;
             if loader.has_enough().await? {

@@ -4,9 +4,11 @@ use rusqlite::Connection;
 use rusqlite::types::Value;
 
 use super::{Batches, batch, rows, run, run_within, sources, values};
+use crate::fields::Topic;
 use crate::rewrite::{narrow, rewrite};
 use crate::supervisor::SHARED;
 use crate::{Bounds, database};
+use klamm_schema::value::{Field, Shape};
 
 /// 2023-11-14T22:13:20Z
 const NOW_MS: i64 = 1_700_000_000_000;
@@ -49,6 +51,8 @@ async fn values_keep_their_meaning() {
         ),
         ("select id from t where amount > 12345678901234567890.19", "2"),
         ("select count(*) from t a join t b using ('id')", "3"),
+        ("select id from t except select cast(key as integer) from j", "3"),
+        ("select max(id) from t union select 'all' union select max(s) from j order by 1", "3 all b"),
         ("select id from t where amount in (select n from j) and (id, amount) = (1, '0.1')", "1"),
         ("select coalesce(amount, 0) a from latest.t where a < 1 order by a", "0.00 0.10"),
         (
@@ -141,6 +145,10 @@ async fn what_has_no_meaning_is_refused() {
         ("select sum(value) from t", "select a member"),
         ("select date(timestamp / 1000) from t", "needs a unit"),
         ("select 1 from t join j using (id)", "compare them with ON"),
+        ("select 1 from t join (select key as id from j) using (id)", "compare them with ON"),
+        ("select id from t except select key from j", "convert one with CAST"),
+        ("select id from t union select id from j", "convert one with CAST"),
+        ("select n from j intersect values ('0.1')", "convert one with CAST"),
         ("select amuont from t", "The fields of t are id, zip, amount"),
         ("select 'a' regexp '('", "unclosed group"),
     ] {
@@ -255,5 +263,35 @@ async fn a_limit_ends_the_reading_unless_later_records_matter() {
     ] {
         let table = run(sql, values(&texts.iter().map(String::as_bytes).collect::<Vec<_>>())).await;
         assert_eq!((&*rows(&table).join(" "), table.inputs[0].records), (expected, records), "{sql}");
+    }
+}
+
+#[tokio::test]
+async fn older_envelopes_get_the_default_of_an_added_column_or_a_warning() {
+    let (amount, quantity) =
+        (r#"{"field":"amount","type":"int32"}"#, r#"{"field":"qty","type":"int32","default":1}"#);
+    let wrap = |fields: &str, payload| {
+        format!(r#"{{"schema":{{"type":"struct","fields":[{fields}]}},"payload":{payload}}}"#)
+    };
+    let (old, new) =
+        (wrap(amount, r#"{"amount":100}"#), wrap(&format!("{amount},{quantity}"), r#"{"amount":5,"qty":3}"#));
+    for (sql, expected, warnings) in [
+        ("select sum(amount * qty) from t", "115", 0),
+        ("select sum(value->>'$.payload.qty') from t", "3", 1),
+    ] {
+        let table = run(sql, values(&[old.as_bytes(), new.as_bytes()])).await;
+        assert_eq!((&*rows(&table)[0], table.inputs[0].warnings().len()), (expected, warnings), "{sql}");
+    }
+}
+
+#[test]
+fn a_text_that_is_no_constant_of_an_enum_is_reported() {
+    let field = Field::new("status", Shape::enumeration("NEW", ["NEW", "PAID"].into_iter()));
+    let mut topic = Topic { named: Some(vec!["status".to_owned()]), ..Topic::default() };
+    (topic.source.topic, topic.shapes.value) = ("t".to_owned(), Shape::record("", [field].into_iter()));
+    let (database, topics) = (database::open(SHARED).expect("a database"), [topic]);
+    for (condition, warnings) in [("= 'PAID'", 0), ("in ('NEW', 'PAYED')", 1), ("> 'M'", 0)] {
+        let sql = format!("select 1 from t where status {condition}");
+        assert_eq!(rewrite(&database, &sql, &topics).expect(condition).warnings.len(), warnings, "{sql}");
     }
 }

@@ -79,8 +79,8 @@ impl View<'_> {
         let text = if field.is_json(part) { json::compact(&text) } else { text };
         let start = clipped(&text, PREVIEW_MAX);
         // A line break within a number would read as two numbers.
-        let pieces =
-            html! { @for piece in start.split_inclusive(',') { (piece) @if piece.ends_with(',') { wbr; } } };
+        let is_break = |piece: &str| piece.ends_with(',') || piece.ends_with("\":");
+        let pieces = html! { @for piece in start.split_inclusive([',', ':']) { (piece) @if is_break(piece) { wbr; } } };
         html! { (self.badges(field, part)) code { (pieces) @if is_truncated && start == text { "…" } } }
     }
 
