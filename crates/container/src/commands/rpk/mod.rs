@@ -4,13 +4,17 @@
 
 mod cluster;
 mod connection;
+mod consume;
+mod describe;
+mod format;
+mod produce;
 mod security;
 mod topic;
 
 use std::fs;
 use std::io::{self, Write as _};
 
-use super::{block_on, parse};
+use super::{USAGE, block_on, fail, parse};
 use crate::launch;
 use crate::plan::{SETTINGS_FILE, Start};
 use connection::Connection;
@@ -19,6 +23,38 @@ use klamm_client::failure::Failure;
 /// Words with which the command of a Redpanda container begins.
 pub(crate) const FIRST_WORDS: [&str; 8] =
     ["redpanda", "start", "cluster", "topic", "group", "acl", "security", "version"];
+
+/// Words of a command line, with what klamm has for the task. The first match counts.
+const ALTERNATIVES: [(&[&str], &str); 16] = [
+    (&["consume", "--use-schema-registry"], "klamm consume TOPIC --schema-registry URL"),
+    (&["consume"], "klamm consume, or klamm console-consumer --include REGEX"),
+    (
+        &["produce", "--schema-id"],
+        "klamm avro-console-producer, or its counterpart for protobuf or json-schema",
+    ),
+    (&["produce"], "klamm produce"),
+    (&["trim-prefix"], "klamm delete-records"),
+    (&["trim"], "klamm delete-records"),
+    (&["describe-storage"], "klamm log-dirs"),
+    (&["analyze"], "klamm sql"),
+    (&["alter-config"], "klamm configs"),
+    (&["topic"], "klamm topics"),
+    (&["group"], "klamm consumer-groups"),
+    (&["registry"], "the schema registry's HTTP API, such as curl localhost:8081/subjects"),
+    (&["user"], "klamm configs"),
+    (&["acl"], "klamm acls"),
+    (&["config"], "klamm configs"),
+    (&[], "one of Kafka's tools, which klamm tools lists"),
+];
+
+fn alternative(words: &[String]) -> String {
+    let has = |wanted: &&str| words.iter().any(|word| word.split('=').next() == Some(*wanted));
+    let found = ALTERNATIVES.iter().find(|(wanted, _)| wanted.iter().all(has));
+    format!(
+        "klamm has only a part of rpk. For what it lacks, use {}",
+        found.map_or("", |(_, command)| *command)
+    )
+}
 
 /// Part of Redpanda's rpk. For other tasks, use Kafka's tools: klamm tools lists them
 #[derive(Debug, clap::Parser)]
@@ -35,7 +71,7 @@ enum Action {
     /// Health, brokers and properties
     #[command(subcommand)]
     Cluster(cluster::Action),
-    /// Create, list, change and delete topics
+    /// Manage topics, and write and read records
     #[command(subcommand)]
     Topic(topic::Action),
     /// List, describe and delete consumer groups
@@ -80,7 +116,9 @@ pub(crate) fn run(words: Vec<String>) -> Result<(), Failure> {
     if words.get(skipped).is_some_and(|word| word == "start") {
         return launch::start(Start::Redpanda, words.into_iter().skip(skipped + 1).collect());
     }
-    let Options { connection, action } = parse(&words)?;
+    let Options { connection, action } = parse(&words).map_err(|failure| {
+        if matches!(failure, Failure::Reported(USAGE)) { fail(USAGE, &alternative(&words)) } else { failure }
+    })?;
     match action {
         Action::Cluster(action) => action.run(connection),
         Action::Topic(action) => action.run(&connection),
@@ -141,6 +179,11 @@ mod tests {
             "topic create a --partitions -1 --replicas -1",
             "topic alter-config a --set retention.ms=-1",
             "topic produce a -k key -H trace:1",
+            "topic produce -f %t:%k:%v\\n -z zstd --acks -1 -p -1 -Z",
+            "topic consume a b -n 1 -o -3 -p 0,1 --pretty-print=false --meta-only",
+            "topic consume a --offset @-1h:end -f %v --read-committed",
+            "topic describe a -p",
+            "topic delete -r ^a.*",
             "acl user create bob -p secret --mechanism scram-sha-512",
             "security user create bob --password secret",
             "acl create --allow-principal bob --operation read,describe --topic a",
@@ -151,5 +194,18 @@ mod tests {
             assert!(parsed.is_ok(), "{line}: {parsed:?}");
         }
         assert!(Options::try_parse_from(["rpk", "topic", "create", "a", "--compact"]).is_err());
+    }
+
+    #[test]
+    fn a_refusal_names_the_command_to_use() {
+        for (line, command) in [
+            ("topic trim-prefix a -o 1", "klamm delete-records"),
+            ("-X brokers=a topic consume a --use-schema-registry=value", "--schema-registry"),
+            ("registry subject list", "8081/subjects"),
+            ("transform list", "klamm tools"),
+        ] {
+            let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+            assert!(alternative(&words).contains(command), "{line}");
+        }
     }
 }

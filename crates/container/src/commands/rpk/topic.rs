@@ -1,16 +1,18 @@
 //! `rpk topic`.
 
-use std::io::{self, BufRead as _, Write as _};
+use std::io::{self, Write as _};
 
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 
 use super::connection::Connection;
+use super::consume::Consume;
+use super::describe::Describe;
+use super::produce::Produce;
 use super::{block_on, pair, print_table};
 use klamm_base::error::ErrorCode;
 use klamm_client::admin::topics::{self, NewTopic};
-use klamm_client::client_config::Properties;
+use klamm_client::consumer::Subscription;
 use klamm_client::failure::Failure;
-use klamm_client::producer::{Producer, ProducerConfig, Record};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Action {
@@ -20,15 +22,13 @@ pub(super) enum Action {
         /// Include internal topics
         #[arg(short, long)]
         internal: bool,
+        #[command(flatten)]
+        selection: Selection,
     },
     #[command(alias = "info")]
-    Describe {
-        topic: String,
-    },
-    Delete {
-        #[arg(required = true)]
-        topics: Vec<String>,
-    },
+    Describe(Describe),
+    #[command(mut_arg("topics", |topics| topics.required(true)))]
+    Delete(Selection),
     AlterConfig {
         #[arg(required = true)]
         topics: Vec<String>,
@@ -45,8 +45,44 @@ pub(super) enum Action {
         #[arg(short, long)]
         num: usize,
     },
-    /// Write the lines of standard input as records. kafka-console-consumer reads them
+    /// Write records from standard input
     Produce(Produce),
+    /// Print records
+    Consume(Consume),
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Selection {
+    topics: Vec<String>,
+    /// The topics are regular expressions, which must match whole names
+    #[arg(short, long, requires = "topics")]
+    regex: bool,
+}
+
+impl Selection {
+    /// Returns the topics that exist and match; all if none is named.
+    async fn find(&self, connection: &Connection) -> Result<Vec<MetadataResponseTopic>, Failure> {
+        let pattern = |text: &String| {
+            let invalid = |_| Failure::Failed(format!("{text} is not a valid regular expression"));
+            let text = Some(text.as_str());
+            Subscription::new(text.filter(|_| !self.regex), text).map_err(invalid)
+        };
+        let patterns = self.topics.iter().map(pattern).collect::<Result<Vec<_>, _>>()?;
+        let mut all = connection.open().await?.topics(None).await?;
+        all.retain(|topic| {
+            let name = name_of(topic);
+            let matches = |pattern: &Subscription| match pattern {
+                Subscription::Topics(names) => names.contains(&name),
+                Subscription::Pattern(pattern) => pattern.is_match(&name),
+            };
+            patterns.is_empty() || patterns.iter().any(matches)
+        });
+        Ok(all)
+    }
+}
+
+pub(super) fn name_of(topic: &MetadataResponseTopic) -> String {
+    topic.name.as_ref().map(|name| name.to_string()).unwrap_or_default()
 }
 
 #[derive(Debug, clap::Args)]
@@ -66,17 +102,6 @@ pub(super) struct Create {
     dry: bool,
 }
 
-#[derive(Debug, clap::Args)]
-pub(super) struct Produce {
-    topic: String,
-    #[arg(short, long)]
-    key: Option<String>,
-    #[arg(short = 'H', long, value_name = "KEY:VALUE", value_parser = pair)]
-    header: Vec<(String, String)>,
-    #[arg(short, long)]
-    partition: Option<i32>,
-}
-
 impl Action {
     pub fn run(self, connection: &Connection) -> Result<(), Failure> {
         // kafka-topics takes a regular expression.
@@ -84,15 +109,12 @@ impl Action {
         match self {
             Self::Create(options) => block_on(options.run(connection)),
             Self::Produce(options) => block_on(options.run(connection)),
-            Self::List { internal } => {
-                block_on(async { Ok(print_list(connection.open().await?.topics(None).await?, internal)?) })
+            Self::Consume(options) => block_on(options.run(connection)),
+            Self::Describe(options) => block_on(options.run(connection)),
+            Self::List { internal, selection } => {
+                Ok(print_list(block_on(selection.find(connection))?, internal)?)
             }
-            Self::Describe { topic } => {
-                connection.tool("topics", &["--describe", "--topic", &exact(name(&topic)?)])
-            }
-            Self::Delete { topics } => topics.iter().try_for_each(|topic| {
-                connection.tool("topics", &["--delete", "--topic", &exact(name(topic)?)])
-            }),
+            Self::Delete(selection) => block_on(delete(selection, connection)),
             Self::AlterConfig { topics, set, delete, .. } => topics.iter().try_for_each(|topic| {
                 let mut arguments = vec!["--alter".to_owned(), format!("--topic={topic}")];
                 let added: Vec<String> = set.iter().map(|(key, value)| format!("{key}=[{value}]")).collect();
@@ -113,6 +135,31 @@ impl Action {
     }
 }
 
+async fn delete(selection: Selection, connection: &Connection) -> Result<(), Failure> {
+    let names: Vec<String> = if selection.regex {
+        // The schema registry's topic is deleted only by its name.
+        let is_meant = |topic: &&MetadataResponseTopic| !topic.is_internal && name_of(topic) != "_schemas";
+        selection.find(connection).await?.iter().filter(is_meant).map(name_of).collect()
+    } else {
+        selection.topics
+    };
+    let cluster = connection.open().await?;
+    let mut rows = Vec::new();
+    for name in names {
+        let status = match topics::delete(&cluster, std::slice::from_ref(&name)).await {
+            Ok(()) => "OK".to_owned(),
+            // Scripts look for this code.
+            Err(failure) if failure.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
+                format!("UNKNOWN_TOPIC_OR_PARTITION: {failure}")
+            }
+            Err(failure) => failure.to_string(),
+        };
+        rows.push(vec![name, status]);
+    }
+    print_table(&["TOPIC", "STATUS"], &rows)?;
+    if rows.iter().all(|row| row[1] == "OK") { Ok(()) } else { Err(Failure::Reported(1)) }
+}
+
 /// Refuses text that a tool would take for a pattern of several topics.
 fn name(topic: &str) -> Result<&str, Failure> {
     let is_name =
@@ -124,9 +171,8 @@ pub(super) fn print_list(mut topics: Vec<MetadataResponseTopic>, has_internal: b
     topics.retain(|topic| has_internal || !topic.is_internal);
     topics.sort_by(|one, other| one.name.cmp(&other.name));
     let row = |topic: &MetadataResponseTopic| {
-        let name = topic.name.as_ref().map(|name| name.to_string()).unwrap_or_default();
         let replicas = topic.partitions.first().map_or(0, |first| first.replica_nodes.len());
-        vec![name, topic.partitions.len().to_string(), replicas.to_string()]
+        vec![name_of(topic), topic.partitions.len().to_string(), replicas.to_string()]
     };
     print_table(&["NAME", "PARTITIONS", "REPLICAS"], &topics.iter().map(row).collect::<Vec<_>>())
 }
@@ -163,33 +209,5 @@ impl Create {
         }
         print_table(&["TOPIC", "STATUS"], &rows)?;
         if has_failed { Err(Failure::Reported(1)) } else { Ok(()) }
-    }
-}
-
-impl Produce {
-    async fn run(self, connection: &Connection) -> Result<(), Failure> {
-        let config = ProducerConfig::new(&Properties::new())?;
-        let (mut producer, mut deliveries) =
-            Producer::open(&connection.open().await?, &self.topic, config).await?;
-        let template = Record {
-            key: self.key.map(Into::into),
-            headers: self.header.into_iter().map(|(name, value)| (name, Some(value.into()))).collect(),
-            partition: self.partition,
-            ..Record::default()
-        };
-        // Like rpk, it reports each record before it reads the next one.
-        for line in io::stdin().lock().split(b'\n') {
-            producer.send(Record { value: Some(line?.into()), ..template.clone() }).await?;
-            producer.flush().await;
-            while let Ok(delivery) = deliveries.try_recv() {
-                writeln!(
-                    io::stdout(),
-                    "Produced to partition {} at offset {}.",
-                    delivery.partition,
-                    delivery.result?
-                )?;
-            }
-        }
-        Ok(())
     }
 }
