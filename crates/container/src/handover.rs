@@ -2,9 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::plan::Host as _;
-use crate::status;
-use crate::system::System;
+use crate::plan::Card;
+use crate::{cards, status};
 use klamm_base::process::output;
 
 /// Variable that carries a [`Handover`] as JSON.
@@ -20,13 +19,21 @@ pub struct Handover {
     /// Node id for the lines that Kafka logs when it is ready.
     pub(crate) node_id: Option<String>,
     pub(crate) redpanda: Option<status::Settings>,
-    /// File to create once the data directory is formatted: klamm refuses a new one with other files.
-    pub(crate) mark: Option<String>,
+    /// Path and content of a file to write once the data directory is formatted: klamm refuses a new one with other files.
+    pub(crate) mark: Option<(String, String)>,
+    /// Card for brokers with the same ZooKeeper, and the data directory.
+    pub(crate) card: Option<(Card, String)>,
 }
 
 impl Handover {
+    /// Also starts to show the card: the broker may need its neighbours to become ready.
     pub fn read() -> Self {
-        std::env::var(VARIABLE).ok().and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
+        let text = std::env::var(VARIABLE).unwrap_or_default();
+        let mut handover: Self = serde_json::from_str(&text).unwrap_or_default();
+        if let Some((card, directory)) = handover.card.take() {
+            cards::show(Some(card), Some(directory));
+        }
+        handover
     }
 
     /// Tells programs that wait for another image that the broker is ready. `ready_line` is klamm's own.
@@ -35,7 +42,12 @@ impl Handover {
     /// Redpanda's health endpoints cannot be served. The broker works without them.
     pub async fn announce(self, ready_line: &str) -> Result<(), String> {
         let Some(id) = self.node_id else { return Ok(()) };
-        self.mark.inspect(|path| System.mark(path));
+        if let Some((path, content)) = &self.mark
+            && std::fs::read_to_string(path).ok().as_ref() != Some(content)
+        {
+            // Without it, the next start looks for the cluster again.
+            let _ = std::fs::write(path, content);
+        }
         output::stdout().say(&format!(
             "Creating new log file\n\
              Transitioning from RECOVERY to RUNNING\n\

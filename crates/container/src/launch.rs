@@ -3,16 +3,22 @@
 use std::process::Command;
 
 use crate::commands::replace_with;
-use crate::plan::{self, Plan, Start, Values};
+use crate::plan::{self, Host as _, Plan, Start, Values};
 use crate::system::{self, System};
 use crate::{commands, handover};
 use klamm_client::failure::Failure;
+
+/// The image's health check. It reads the mark, which has the host name as containers may share `/tmp`.
+const HEALTH_CHECK: &str = "/usr/bin/klamm-healthcheck";
 
 /// Replaces this process by klamm with the translated configuration.
 pub(crate) fn start(start: Start, mut arguments: Vec<String>) -> Result<(), Failure> {
     let is_daemon = start == Start::File && arguments.first().is_some_and(|first| first == "-daemon");
     if is_daemon {
         arguments.remove(0);
+    }
+    if start != Start::Format && System.exists(HEALTH_CHECK) {
+        System.mark(&format!("/tmp/klamm-broker-{}", System.name()));
     }
     let inherited = system::variables();
     if start == Start::Variables && inherited.contains_key(plan::CUSTOM_SCRIPT) {

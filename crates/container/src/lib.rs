@@ -7,8 +7,10 @@
 //! - `plan`: deterministic core that translates the configuration of any image to klamm's;
 //! - `system`: the container as the core sees it; `launch`: executes a plan;
 //! - `handover`: work that is left for the broker's process; `status`: Redpanda's health endpoints;
+//! - `cards`: how brokers with the same ZooKeeper recognize each other;
 //! - `commands`: `rpk`, `cub`, `nc`, `curl` and the like.
 
+mod cards;
 mod commands;
 mod handover;
 mod launch;

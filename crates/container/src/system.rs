@@ -1,14 +1,15 @@
 //! The container in which this process runs.
 
 use std::fs;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind, Write as _};
 use std::net::{TcpListener, TcpStream, ToSocketAddrs as _};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::sync::mpsc;
+use std::sync::{Once, OnceLock, mpsc};
 use std::time::{Duration, Instant};
 
-use crate::plan::{Denial, Host, Mount, Values};
+use crate::cards;
+use crate::plan::{Card, Denial, Host, Mount, Values, ZooKeeper};
 use klamm_base::platform;
 use klamm_config::{ConfigError, file};
 
@@ -18,8 +19,8 @@ const ANONYMOUS_NAME_DIGITS: usize = 64;
 /// An engine's DNS server knows its containers at once. It forwards other names, which takes seconds without a network.
 const LOCAL_LOOKUP: Duration = Duration::from_millis(500);
 
-/// Time within which Compose starts containers that do not depend on each other.
-const START_TOGETHER: Duration = Duration::from_secs(3);
+/// Wait for neighbours that needs no explanation.
+const USUAL_WAIT: Duration = Duration::from_secs(4);
 const PAUSE: Duration = Duration::from_millis(200);
 
 pub(crate) struct System;
@@ -52,20 +53,29 @@ impl Host for System {
         (host, 0).to_socket_addrs().is_ok_and(|mut all| all.any(|address| TcpListener::bind(address).is_ok()))
     }
 
-    fn is_neighbour(&self, host: &str) -> bool {
-        let host = host.to_owned();
-        quickly(move || (host.as_str(), 0).to_socket_addrs().is_ok() && !Self.is_own(&host))
+    fn ask_neighbours(&self, hosts: &[String]) -> Vec<(String, Option<Card>)> {
+        cards::ask(hosts)
     }
 
-    fn wait_for_neighbour(&self, hosts: &[String]) -> Option<String> {
-        let end = Instant::now() + START_TOGETHER;
-        loop {
-            let found = hosts.iter().find(|host| self.is_neighbour(host));
-            if found.is_some() || Instant::now() >= end {
-                return found.cloned();
-            }
-            std::thread::sleep(PAUSE);
+    fn show(&self, card: Option<&Card>) {
+        cards::show(card.cloned(), None);
+    }
+
+    fn locate(&self, zookeeper: &ZooKeeper) -> ZooKeeper {
+        cards::locate(zookeeper)
+    }
+
+    fn pause(&self) -> Duration {
+        static START: OnceLock<Instant> = OnceLock::new();
+        static NOTICE: Once = Once::new();
+        let start = START.get_or_init(Instant::now);
+        std::thread::sleep(PAUSE);
+        if start.elapsed() > USUAL_WAIT {
+            NOTICE.call_once(|| {
+                drop(writeln!(io::stderr(), "klamm: waiting for other brokers with the same ZooKeeper"))
+            });
         }
+        start.elapsed()
     }
 
     fn is_listening(&self, host: &str, port: u16) -> bool {

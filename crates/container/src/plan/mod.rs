@@ -6,6 +6,7 @@
 mod dialects;
 mod files;
 mod listeners;
+mod neighbours;
 mod redpanda;
 mod registry;
 pub(crate) mod scram;
@@ -18,10 +19,12 @@ mod volumes;
 mod zookeeper;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::Handover;
 pub(crate) use dialects::{CUSTOM_SCRIPT, custom_script_line, program, script_for_options, script_variables};
 use klamm_config::ConfigError;
+pub(crate) use neighbours::{Card, ZooKeeper};
 pub(crate) use redpanda::{SETTINGS_FILE, Translation, translate_property};
 use setup::Setup;
 pub(crate) use templates::{bound_listeners, render};
@@ -68,10 +71,14 @@ pub(crate) trait Host {
     fn name(&self) -> String;
     /// True if a name resolves to an address of this container.
     fn is_own(&self, host: &str) -> bool;
-    /// True if a name resolves, at once, to an address of another container or machine.
-    fn is_neighbour(&self, host: &str) -> bool;
-    /// Returns the first of these names that becomes a neighbour within the time in which containers start together.
-    fn wait_for_neighbour(&self, hosts: &[String]) -> Option<String>;
+    /// Returns those of the names that resolve to other containers, each with the card that it shows.
+    fn ask_neighbours(&self, hosts: &[String]) -> Vec<(String, Option<Card>)>;
+    /// Shows the neighbours this card from now on, or none.
+    fn show(&self, card: Option<&Card>);
+    /// Adds the current addresses of the servers.
+    fn locate(&self, zookeeper: &ZooKeeper) -> ZooKeeper;
+    /// Waits briefly for the neighbours. Returns the time since the first pause began.
+    fn pause(&self) -> Duration;
     /// True if another container accepts a connection at once.
     fn is_listening(&self, host: &str, port: u16) -> bool;
     /// Names that the engine's DNS server has for this container, such as `shop-kafka-2`.
@@ -145,13 +152,12 @@ pub(crate) fn make(
     let redpanda = is_redpanda.then(|| redpanda::apply(&mut setup, &flags)).transpose()?;
     registry::apply(&mut setup);
     listeners::apply(&mut setup)?;
-    let is_alone = zookeeper::apply(&mut setup)?;
     volumes::apply(&mut setup)?;
     dialects::keep_cluster_id(&mut setup);
-    let mark = zookeeper::guard_directory(&setup, is_alone)?;
+    let zookeeper::Membership { format, mark, card } = zookeeper::apply(&mut setup)?;
     setup.complete_node_id();
     setup.warn_of_hidden_variables();
-    let format = dialects::format_arguments(&mut setup)?;
+    let format = dialects::format_arguments(&mut setup)?.or(format);
     let format = scram::add_to_format(&mut setup, format)?.filter(|_| start != Start::Format);
     if start == Start::Format {
         dialects::complete_format(&mut setup);
@@ -162,7 +168,7 @@ pub(crate) fn make(
         arguments,
         variables,
         format,
-        handover: Handover { warnings, registry_addresses, node_id, redpanda, mark },
+        handover: Handover { warnings, registry_addresses, node_id, redpanda, mark, card },
     })
 }
 

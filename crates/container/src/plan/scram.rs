@@ -66,15 +66,16 @@ pub(super) fn add_to_format(
     if !setup.host.exists(FILE) {
         return Ok(format);
     }
-    if setup.directory.is_none() || setup.stored("cluster.id").is_some() {
-        let reason = "it only adds users to a new data directory; change them with --bootstrap-server";
+    let joins = format.is_none() && setup.key(VOTERS).is_none() && setup.key(BOOTSTRAP).is_some();
+    if joins || setup.directory.is_none() || setup.stored("cluster.id").is_some() {
+        let reason =
+            "it only adds users to the founder of a new cluster; change them with --bootstrap-server";
         setup.warn_unused(&["kafka-configs --zookeeper before the start"], reason);
         return Ok(format);
     }
     let mut arguments = format.unwrap_or_else(|| {
         let id = cluster_id(setup).map(|id| format!("--cluster-id={id}"));
-        let is_alone = setup.key(VOTERS).or_else(|| setup.key(BOOTSTRAP)).is_none();
-        let mode = is_alone.then(|| "--standalone".to_owned());
+        let mode = setup.key(VOTERS).is_none().then(|| "--standalone".to_owned());
         ["format".to_owned()].into_iter().chain(id).chain(mode).collect()
     });
     // The last line of a mechanism and user wins.

@@ -141,6 +141,10 @@ pub(super) fn apply(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
         else {
             continue;
         };
+        // With the data in one volume, another one without any is for something else, such as log files.
+        if used.is_some() && content(host, meant) == Content::None {
+            continue;
+        }
         let point = &mount.point;
         let lost = if used.is_some() { "" } else { ", and a new container will not have it" };
         let import = if content(host, meant) == Content::Kafka {

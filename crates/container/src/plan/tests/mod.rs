@@ -3,6 +3,7 @@
 mod mixed;
 mod registry;
 mod scripts;
+mod zookeeper;
 
 use std::collections::BTreeSet;
 
@@ -19,6 +20,14 @@ struct Container {
     taken_port: u16,
     neighbour: &'static str,
     network_name: &'static str,
+    /// Other containers: name, the second from which this entry holds, and the card.
+    others: Vec<(&'static str, u64, Option<Card>)>,
+    /// Address of ZooKeeper, if it resolves.
+    zookeeper: Option<&'static str>,
+    seconds: std::cell::Cell<u64>,
+    /// Whether a card was shown, at each question to the neighbours.
+    shown: std::cell::RefCell<Vec<bool>>,
+    is_showing: std::cell::Cell<bool>,
     ran: std::cell::RefCell<Vec<String>>,
     /// Variables of the last script.
     script_variables: std::cell::RefCell<Values>,
@@ -38,16 +47,31 @@ impl Host for Container {
         ["box", "kafka"].contains(&host)
     }
 
-    fn is_neighbour(&self, host: &str) -> bool {
-        host == self.neighbour
+    fn ask_neighbours(&self, hosts: &[String]) -> Vec<(String, Option<Card>)> {
+        self.shown.borrow_mut().push(self.is_showing.get());
+        let current = |host: &String| {
+            let found =
+                self.others.iter().rfind(|(name, from, _)| name == host && *from <= self.seconds.get());
+            Some((host.clone(), found?.2.clone()))
+        };
+        hosts.iter().filter_map(current).collect()
     }
 
-    fn wait_for_neighbour(&self, hosts: &[String]) -> Option<String> {
-        hosts.iter().find(|host| self.is_neighbour(host)).cloned()
+    fn show(&self, card: Option<&Card>) {
+        self.is_showing.set(card.is_some());
+    }
+
+    fn locate(&self, zookeeper: &ZooKeeper) -> ZooKeeper {
+        ZooKeeper { addresses: self.zookeeper.iter().map(ToString::to_string).collect(), ..zookeeper.clone() }
+    }
+
+    fn pause(&self) -> Duration {
+        self.seconds.set(self.seconds.get() + 1);
+        Duration::from_secs(self.seconds.get())
     }
 
     fn is_listening(&self, host: &str, _: u16) -> bool {
-        self.is_neighbour(host)
+        host == self.neighbour
     }
 
     fn network_names(&self) -> Vec<String> {
@@ -430,77 +454,11 @@ fn existing_data_is_preferred_and_unused_volumes_are_reported() {
 }
 
 #[test]
-fn several_brokers_with_zookeeper_get_the_line_to_write() {
-    let broker = |id: u8, more: &str| {
-        format!(
-            "KAFKA_ZOOKEEPER_CONNECT=zk:2181\nKAFKA_BROKER_ID={id}\nKAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka-{id}:9092\n{more}"
-        )
-    };
-    let line = "KAFKA_CONTROLLER_QUORUM_VOTERS: 1@kafka-1:9092,2@kafka-2:9092,3@kafka-3:9092";
-    let container = Container { neighbour: "kafka-1", ..Container::default() };
-    assert!(container.error(&broker(2, "")).contains(line));
-    assert!(container.error(&broker(1, "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3")).contains(line));
-    let first = start(&broker(1, "")).warnings();
-    assert!(first.contains("a cluster of its own") && first.ends_with(line), "{first}");
-    assert!(
-        start(&broker(2, "KAFKA_ZOOKEEPER_CONNECT=zk-2:2181")).warnings().contains("a cluster of its own")
-    );
-    let joined = start(&broker(2, &line.replace(": ", "=")));
-    assert_eq!(
-        (joined.listeners().as_str(), joined.warnings().as_str()),
-        ("PLAINTEXT://:9092 as kafka-2:9092", "")
-    );
-}
-
-#[test]
-fn a_name_or_a_neighbour_shows_that_zookeeper_joins_several_brokers() {
-    let outcome = |network_name, neighbour, id: &str, host: &str, zookeeper: &str| {
-        let variables = format!(
-            "KAFKA_BROKER_ID={id}\nKAFKA_ADVERTISED_LISTENERS=PLAINTEXT://{host}:9\nKAFKA_ZOOKEEPER_CONNECT={zookeeper}"
-        );
-        Container { neighbour, network_name, ..Container::default() }
-            .plan(Start::Variables, "", &variables)
-            .err()
-    };
-    for (network_name, neighbour, id, host, zookeeper, expected) in [
-        ("", "k1.net", "2", "k2.net", "zk/kafka", "VOTERS: 1@k1.net:9,2@k2.net:9,3@k3.net:9"),
-        ("", "broker01", "102", "broker02", "a,b", "VOTERS: 101@broker01:9,102@broker02:9,103@broker03:9"),
-        ("", "kafka1", "1", "kafka2", "zk", "VOTERS: 0@kafka1:9,1@kafka2:9,2@kafka3:9"),
-        (
-            "",
-            "kafka-1",
-            "-1",
-            "kafka-2",
-            "zk",
-            "KAFKA_NODE_ID: 2\n  KAFKA_CONTROLLER_QUORUM_VOTERS: 1@kafka-1:9,2@",
-        ),
-        ("", "kafka0", "1", "kafka1", "zk", "VOTERS: 0@kafka0:9,1@kafka1:9,2@kafka2:9"),
-        ("", "kafka1", "0", "kafka0", "zk", "VOTERS: 0@kafka0:9,1@kafka1:9,"),
-        ("shop-kafka-2", "shop-kafka-1", "-1", "10.0.0.1", "zk", "(there is also shop-kafka-1)"),
-        ("shop-kafka3-1", "shop-kafka1-1", "-1", "0123456789ab", "zk", "2@shop-kafka2-1:9,3@shop-kafka3-1:9"),
-    ] {
-        let error = outcome(network_name, neighbour, id, host, zookeeper).expect(expected);
-        assert!(error.contains(expected), "{error}");
-    }
-    for (network_name, neighbour, id, host, zookeeper) in [
-        ("kafka3-kafka-1", "", "1", "kafka", "zk"),
-        ("", "kafka2", "1", "kafka1", "zk"),
-        ("", "kafka0", "1", "kafka1", "zookeeper1:2181"),
-        ("", "kafka1", "2", "kafka2", "zk/cluster2"),
-        ("", "", "2", "kafka2", "zk"),
-        ("shop-kafka-3", "", "-1", "localhost", "zk"),
-        ("", "", "2", "localhost", "zk"),
-        ("", "", "2", "kafka", "zk"),
-        ("", "", "1001", "10.0.0.2", "zk"),
-        ("", "", "42", "0123456789ab", "zk"),
-    ] {
-        assert_eq!(outcome(network_name, neighbour, id, host, zookeeper), None, "{id} {host}");
-    }
-    let (shared, zookeeper) =
-        (Container { taken_port: 9404, ..Container::default() }, "KAFKA_ZOOKEEPER_CONNECT=zk");
-    assert!(shared.error(zookeeper).contains("another one has port 9404"));
-    let single = shared.start(&format!("{zookeeper}\nKAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1"));
-    assert!(single.warnings().contains("a cluster of its own"));
+fn a_second_volume_is_reported_only_if_it_has_data() {
+    let two = || Container::default().volume("/var/lib/kafka/data").volume("/var/lib/kafka/log");
+    assert_eq!(two().start("").warnings(), "");
+    let used = two().file("/var/lib/kafka/log/meta.properties", OF_KLAMM);
+    assert!(used.start("").warnings().ends_with("KLAMM_DATA_DIR=/var/lib/kafka/log"));
 }
 
 #[test]
@@ -545,7 +503,7 @@ fn initial_controllers_are_formatted_if_there_is_nothing_to_import() {
 
 #[test]
 fn a_broker_that_ran_alone_does_not_split_the_cluster_that_it_is_told_to_join() {
-    let mark = start("KAFKA_ZOOKEEPER_CONNECT=zk").plan.handover.mark.expect("a mark");
+    let (mark, _) = start("KAFKA_ZOOKEEPER_CONNECT=zk").plan.handover.mark.expect("a mark");
     let used = Container::default().file(&mark, "");
     assert!(used.error("KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:9092,2@b:9092").contains("formed alone"));
     assert_eq!(used.start("KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:9092").plan.handover.mark, None);
@@ -769,9 +727,7 @@ fn users_that_are_added_before_the_start_become_initial_users() {
     let used = container()
         .file("/var/lib/kafka/data/meta.properties", &format!("{OF_KLAMM}\ncluster.id=c"))
         .start("");
-    assert!(
-        used.plan.format.is_none() && used.warnings().contains("only adds users to a new data directory")
-    );
+    assert!(used.plan.format.is_none() && used.warnings().contains("only adds users to the founder"));
 
     let (script, tool) = ("bash -c kafka-configs; exec /run.sh", "/usr/bin/klamm container configs --alter");
     assert!(scram::is_before_start(&format!("{script}\n{tool}")));
