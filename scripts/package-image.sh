@@ -2,6 +2,10 @@
 # package-image.sh build|lint|test   The container image as a tar file, made without a container engine; see package-common.sh.
 # Two layers: a shell with the usual tools (Debian's static busybox and bash) and CA certificates; and klamm.
 . "$(dirname "$0")/package-common.sh"
+. scripts/conda.sh
+
+MANUAL="$PWD/docs/start/image.md"
+TESTS="$PWD/packages/image/test"
 
 # The image has no manifest with a version of its own.
 check_versions() { :; }
@@ -86,7 +90,9 @@ test_package() {
   local port
   container="klamm-test-$$"
   service=""
+  files=()
   clean_up() {
+    [ "${#files[@]}" = 0 ] || compose down --volumes --timeout 0 || true
     podman rm --force --time 0 "$container" >/dev/null 2>&1 || true
     podman volume rm --force "$container" >/dev/null 2>&1 || true
     [ -z "$service" ] || kill "$service"
@@ -100,7 +106,134 @@ test_package() {
   podman exec "$container" /opt/kafka/bin/kafka-topics.sh --bootstrap-server "localhost:$port" --list
   test_secrets
   test_dialects
+  test_health
+  serve_docker_api
+  test_zookeeper
+  test_one_service
   test_modules
+  test_frameworks
+}
+
+# Compose and Testcontainers take podman for Docker.
+serve_docker_api() {
+  podman system service --time 0 "unix://$WORK/socket" 2>"$WORK/service.log" &
+  service=$!
+  export DOCKER_HOST="unix://$WORK/socket" TESTCONTAINERS_RYUK_DISABLED=true
+  export TESTCONTAINERS_HOST_OVERRIDE=localhost TESTCONTAINERS_CONNECTION_MODE=docker_host
+  conda_programs docker-compose docker-compose=5.5.1
+  eventually test -S "$WORK/socket"
+}
+
+# example NAME: prints the block of the manual with this marker
+example() {
+  sed -n "/^<!-- example: $1;/,/^\`\`\`\$/p" "$MANUAL" | sed '1,2d; $d' | grep '' || fail "$MANUAL has no example $1"
+}
+
+# eventually COMMAND…: repeats the command until it succeeds
+eventually() {
+  local end=$((SECONDS + 120))
+  until "$@" >"$WORK/attempt" 2>&1; do
+    [ "$SECONDS" -lt "$end" ] || fail "still failing: $*: $(tail -n 5 "$WORK/attempt")"
+    sleep 0.2
+  done
+}
+
+# Without a broker that is ready, only a container that is not meant to have one is healthy.
+test_health() {
+  printf '%s\n' '#!/bin/bash' 'sleep 600' 'exec start-kafka.sh' >"$WORK/later"
+  chmod 755 "$WORK/later"
+  health healthy -- tail -f /dev/null
+  health healthy --env KAFKA_LISTENERS=PLAINTEXT://:9092 -- sleep infinity
+  health healthy --entrypoint sh -- -c 'klamm topics --help; while sleep 600; do :; done'
+  health unhealthy -- sh -c 'sleep 600; /etc/confluent/docker/run'
+  health unhealthy --volume "$WORK/later:/later" -- /later
+  health unhealthy --env KAFKA_LISTENERS=PLAINTEXT://:9092 -- sh -c 'until [ -e /tmp/script ]; do sleep 1; done; /tmp/script'
+  # These brokers wait for a quorum, or have exited.
+  health unhealthy --env KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:9093,2@localhost:9094 -- /etc/kafka/docker/run
+  health unhealthy -- klamm --ephemeral --join localhost:9
+  health unhealthy -- sh -c 'start-kafka.sh --no-such-option; exec sleep 600'
+}
+
+# health STATE OPTION… -- COMMAND…
+health() {
+  local expected="$1" found=healthy options=()
+  shift
+  while [ "$1" != -- ]; do
+    options+=("$1")
+    shift
+  done
+  shift
+  podman rm --force --volumes --time 0 "$container" >/dev/null
+  podman run --detach --no-healthcheck --network none --name "$container" "${options[@]}" "klamm:$VERSION" "$@" >/dev/null
+  eventually podman exec "$container" sh -c '! grep -aq "entrypoin[t]" /proc/1/cmdline'
+  podman exec "$container" klamm-healthcheck >"$WORK/log" || found=unhealthy
+  [[ "$found" = "$expected" && ("$found" = healthy || -s "$WORK/log") ]] || fail "$found: $* $(cat "$WORK/log")"
+}
+
+compose() { docker-compose --progress quiet --project-name "$container" "${files[@]}" "$@"; }
+tools() { podman exec --interactive "$container-tools-1" "$@"; }
+
+# up SERVICE…: starts all, and waits for these to be healthy. Without systemd, podman runs no health check by itself.
+up() {
+  local name
+  compose up --detach --pull never
+  for name; do eventually podman healthcheck run "$container-$name-1"; done
+}
+
+has_three_voters() {
+  [ "$(tools klamm metadata-quorum --bootstrap-server "$1" describe --replication | grep -Ec 'Leader|Follower')" = 3 ]
+}
+
+# The brokers form one cluster, and keep it in new containers, also when the founder has lost its volume.
+test_zookeeper() {
+  local step broker
+  files=(--file "$TESTS/zookeeper.yaml")
+  for step in new recreated replaced; do
+    up kafka1 kafka2 kafka3 zookeeper tools
+    [ "$step" != new ] || echo apples | tools rpk topic produce orders --brokers kafka3:7003
+    for broker in kafka1:7001 kafka2:7002 kafka3:7003; do
+      eventually has_three_voters "$broker"
+      [ "$(tools timeout 60 rpk topic consume orders -n 1 -f %v --brokers "$broker" </dev/null)" = apples ] || fail "$step: $broker lacks the record"
+    done
+    tools rpk topic describe orders -p --brokers kafka1:7001 | grep -F '[1 2 3]' || fail "$step: the topic lacks replicas"
+    compose down --timeout 2
+    [ "$step" != recreated ] || podman volume rm "${container}_one" >/dev/null
+  done
+  compose down --volumes
+}
+
+test_one_service() {
+  example one-service >"$WORK/compose.yaml"
+  files=(--file "$WORK/compose.yaml" --file "$TESTS/beside.yaml")
+  up kafka tools
+  echo apples | tools rpk topic produce orders --brokers broker:29092
+  tools cub zk-ready zookeeper:2181 10
+  tools curl -fsS -H 'Content-Type: application/json' -d '{"schema": "\"string\""}' http://schema-registry:8081/subjects/orders-value/versions
+  compose down
+  up kafka
+  [ "$(tools rpk topic consume orders -o :end -f %v --brokers kafka:29092)" = apples ] || fail "the record is gone"
+  [ "$(tools curl -fsS http://schema-registry:8081/subjects)" = '["orders-value"]' ] || fail "the schema is gone"
+  tools curl -fsS http://kafka-ui:8080/topics | grep -c orders || fail "the console does not show the topic"
+  compose down --volumes
+  files=()
+}
+
+# The manual's snippets for Spring Boot and Quarkus, each in a project with one test.
+test_frameworks() {
+  local name
+  need mvn maven default-jdk-headless
+  for name in spring quarkus; do
+    mkdir -p "$WORK/$name"/src/{test/java/example,main/resources}
+    cp "$TESTS/$name/pom.xml" "$WORK/$name"
+    cp "$TESTS/$name"/*.java "$WORK/$name/src/test/java/example"
+  done
+  example spring | diff - <(tail -n +3 "$TESTS/spring/KlammConfiguration.java") || fail "the manual has another KlammConfiguration"
+  example quarkus | cat - "$TESTS/quarkus/channels.properties" >"$WORK/quarkus/src/main/resources/application.properties"
+  for name in spring quarkus; do
+    mvn --batch-mode --file "$WORK/$name/pom.xml" -DfailIfNoTests -DargLine=-XX:TieredStopAtLevel=1 test >"$WORK/log" 2>&1 ||
+      fail "$name: $(grep -E "ERROR|Caused by" "$WORK/log" | grep -v "\sat " | head -n 20)"
+    grep 'Container klamm.* started' "$WORK/log" || fail "$name has not started the image"
+  done
 }
 
 # A new container has the CA that an earlier one left in the volume.
@@ -137,36 +270,32 @@ test_dialects() {
   done
 }
 
-# Starts the image with the modules of Testcontainers, which take podman for Docker.
+# Starts the image with the modules of Testcontainers.
 test_modules() {
-  local test="$PWD/packages/image/test" image="localhost/klamm:8.0.0"
-  podman system service --time 0 "unix://$WORK/socket" 2>"$WORK/service.log" &
-  service=$!
-  export DOCKER_HOST="unix://$WORK/socket" TESTCONTAINERS_RYUK_DISABLED=true
-  export TESTCONTAINERS_HOST_OVERRIDE=localhost TESTCONTAINERS_CONNECTION_MODE=docker_host
+  local image="localhost/klamm:8.0.0"
   cd "$WORK"
 
   python3 -m venv venv
   venv/bin/pip install -q --disable-pip-version-check testcontainers==4.15.0 packaging
-  module Python venv/bin/python "$test/start.py" "$image"
+  module Python venv/bin/python "$TESTS/start.py" "$image"
 
   need npm nodejs npm
-  cp "$test/start.mjs" .
+  cp "$TESTS/start.mjs" .
   npm install --silent --ignore-scripts @testcontainers/kafka@11.14.0 >/dev/null
   module Node.js node start.mjs "$image"
 
   need go golang-go
   mkdir go
-  cp "$test/main.go" go
+  cp "$TESTS/main.go" go
   (cd go && go mod init start && go get github.com/testcontainers/testcontainers-go/modules/kafka@v0.40.0 && go build -o start .) 2>"$WORK/log" ||
     fail "$(tail -n 5 "$WORK/log")"
   module Go go/start "$image"
 
   need mvn maven default-jdk-headless
-  mvn --batch-mode --quiet --file "$test/pom.xml" org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath \
+  mvn --batch-mode --quiet --file "$TESTS/pom.xml" org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath \
     -Dmdep.outputFile="$WORK/classpath"
-  module "Java KafkaContainer" java -cp "$(cat classpath)" "$test/Start.java" "$image" apache/kafka
-  module "Java ConfluentKafkaContainer" java -cp "$(cat classpath)" "$test/Start.java" "$image" confluentinc/cp-kafka
+  module "Java KafkaContainer" java -cp "$(cat classpath)" "$TESTS/Start.java" "$image" apache/kafka
+  module "Java ConfluentKafkaContainer" java -cp "$(cat classpath)" "$TESTS/Start.java" "$image" confluentinc/cp-kafka
 }
 
 # module NAME COMMAND…: the command prints an address, serves there, and ends with its input

@@ -54,7 +54,7 @@ CONFIG: dict[str, Any] = {
     "WorkingDir": "/opt/kafka",
     "Volumes": {"/var/lib/kafka/data": {}},
     "Healthcheck": {
-        "Test": ["CMD", "wget", "-q", "-Y", "off", "-O", "/dev/null", "http://127.0.0.1:9404/readyz"],
+        "Test": ["CMD", "/usr/bin/klamm-healthcheck"],
         "Interval": 5 * SECOND,
         "Timeout": 5 * SECOND,
         "StartPeriod": 60 * SECOND,
