@@ -67,6 +67,8 @@ matrix() {
   for boot in $BOOT_VERSIONS; do
     project="$WORK/$boot" starter=org.springframework.kafka:spring-kafka
     cp -r packages/java/test "$project"
+    # These do not use Spring.
+    rm "$project"/src/test/java/dev/klamm/test/{Cluster,Klamm,Lab,Output,Snapshot}Test.java
     if [[ "$boot" != 3.* ]]; then
       starter=org.springframework.boot:spring-boot-starter-kafka
       rm "$project/src/test/java/dev/klamm/test/takeover/ZooKeeperTest.java"
