@@ -21,7 +21,7 @@ from typing import Any
 import pytest
 import tomllib
 from confluent_kafka import Consumer, KafkaError, Message
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, NewTopic
 
 HERE = Path(__file__).resolve().parent
 PACKAGES = HERE.parents[1] / "packages"
@@ -159,6 +159,10 @@ class Session:
         options = ["--ephemeral", "--end-with-stdin", "--listen", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0"]
         with subprocess.Popen([os.environ["KLAMM_BIN"], *options], env=self.variables, stdin=subprocess.PIPE):
             until("the removal of the old data", lambda: not any(path.exists() for path in left))
+
+    def create_topic(self) -> None:
+        admin = AdminClient({"bootstrap.servers": self.bootstrap})
+        admin.create_topics([NewTopic("orders", 1)])["orders"].result(PATIENCE)
 
     def subscribe(self, protocol: str) -> None:
         """Connects a consumer with the default auto.offset.reset, and waits until it is at the end of the topic."""

@@ -78,7 +78,7 @@ class TestMarkers:
     def test_add_up(self, kafka: Kafka) -> None:
         kafka.produce("orders", "apples", partition=2)
         kafka.produce("prices", "0.50", partition=1)
-        with pytest.raises(LabError, match=r"(?i)large"):
+        with pytest.raises(LabError, match="bytes=200"):
             kafka.produce("orders", "x" * 200)
 
 

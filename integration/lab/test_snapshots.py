@@ -135,6 +135,27 @@ def test_a_consumer_without_offsets_gets_the_first_record_after_a_reset(
         assert read_until(reader, "first") - {"probe"} == {"first"}
 
 
+@pytest.mark.parametrize(("protocol", "nodes"), [("classic", 3), ("consumer", 1)])
+def test_a_consumer_gets_the_first_record_of_a_topic_that_the_snapshot_lacks(
+    kafka_lab: Lab, protocol: str, nodes: int
+) -> None:
+    with kafka_lab.kafka(nodes=nodes) as kafka:
+        kafka.snapshot()
+        kafka.do("create-topic topic=orders")
+        settings = {"bootstrap.servers": kafka.bootstrap_servers, "group.id": "billing", "group.protocol": protocol}
+        with closing(Consumer(settings)) as reader:
+            reader.subscribe(["orders"])
+            while not reader.assignment():
+                reader.poll(0.05)
+            kafka.reset()
+        kafka.do("create-topic topic=orders")
+        kafka.produce("orders", "first")
+        # Stands in for the first consumer, which could also rejoin before the record is written.
+        with closing(Consumer(settings)) as reader:
+            reader.subscribe(["orders"])
+            assert read_until(reader, "first", timeout=20) == {"first"}
+
+
 def test_clients_outlive_the_reset_of_a_stopped_cluster(kafka: Kafka) -> None:
     kafka.snapshot()
     producer = Producer({"bootstrap.servers": kafka.bootstrap_servers, "transactional.id": "payments"})

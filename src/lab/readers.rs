@@ -5,7 +5,10 @@
 //! starts at the earliest offset must not get that commit, or it would skip the records of the snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
+
+use uuid::Uuid;
 
 use super::cluster::VirtualCluster;
 use super::condition::groups::Group;
@@ -15,6 +18,7 @@ use klamm_client::failure::Failure;
 use klamm_client::groups::share::alter_offsets;
 use klamm_client::groups::{self, Committed, Committer};
 use klamm_coordinator::group::any_group::GroupFilter;
+use klamm_coordinator::group::offsets::{CommitOffsets, CommittedPartition, CommittedTopic};
 use klamm_log::Offsets;
 use klamm_metadata::ConfigResource;
 
@@ -30,6 +34,8 @@ const START_INTERVAL: Duration = Duration::from_millis(10);
 pub(super) struct Readers {
     /// Client ids of the members, by group and assigned topic.
     groups: BTreeMap<String, BTreeMap<String, BTreeSet<String>>>,
+    /// Partitions that were assigned to any of them, by topic.
+    assigned: BTreeMap<String, BTreeSet<i32>>,
     /// By client id and topic: true if it has asked for the earliest offset, false if only for the latest.
     asked_earliest: BTreeMap<(String, String), bool>,
     /// Groups and topics for which [`START_TIMEOUT`] has already been spent.
@@ -132,6 +138,8 @@ impl VirtualCluster {
                             .entry(partition.topic.to_string())
                             .or_default()
                             .insert(member.client_id.clone());
+                        let assigned = readers.assigned.entry(partition.topic.to_string()).or_default();
+                        assigned.insert(partition.partition);
                     }
                 }
             }
@@ -142,7 +150,7 @@ impl VirtualCluster {
     async fn leader_offsets(&self) -> BTreeMap<TopicPartition, Offsets> {
         let mut logs: Vec<_> = self.running().await.iter().flat_map(|broker| broker.logs.all()).collect();
         logs.sort_by_key(|log| log.is_leader());
-        let name = |topic: &_, partition| TopicPartition { topic: std::sync::Arc::clone(topic), partition };
+        let name = |topic: &_, partition| TopicPartition { topic: Arc::clone(topic), partition };
         logs.iter().map(|log| (name(log.topic(), log.index()), log.offsets())).collect()
     }
 
@@ -166,6 +174,49 @@ impl VirtualCluster {
             }
         }
         if positions.is_empty() { Ok(()) } else { alter_offsets(client, group, &positions).await }
+    }
+
+    /// Commits offset 0 for topics that the snapshot lacks: one may be created and written before the group has rejoined.
+    /// No request can commit for a topic that does not exist.
+    async fn position_in_missing_topics(
+        &self,
+        group: &str,
+        missing: &[(&String, &BTreeSet<i32>)],
+    ) -> Result<(), String> {
+        let start = |partition: &i32| CommittedPartition {
+            partition: *partition,
+            offset: 0,
+            leader_epoch: -1,
+            metadata: None,
+        };
+        let topics = missing.iter().map(|(topic, partitions)| CommittedTopic {
+            topic: topic.as_str().into(),
+            topic_id: Uuid::nil(),
+            partitions: partitions.iter().map(start).collect(),
+        });
+        let commit = CommitOffsets {
+            group_id: group.into(),
+            generation_id: -1,
+            member_id: "".into(),
+            group_instance_id: None,
+            retention_time_ms: None,
+            unknown_group: ErrorCode::GroupIdNotFound,
+            topics: topics.collect(),
+        };
+        if commit.topics.is_empty() {
+            return Ok(());
+        }
+        let mut refusal = ErrorCode::NotCoordinator;
+        for broker in self.running().await {
+            let commit = commit.clone();
+            match broker.groups.ask(group, move |core, now_ms| core.commit_offsets(now_ms, commit)).await {
+                // The errors have the same reasons as in `position_readers`.
+                Ok(_) | Err(ErrorCode::UnknownMemberId | ErrorCode::GroupIdNotFound) => return Ok(()),
+                Err(ErrorCode::NotCoordinator) => {}
+                Err(code) => refusal = code,
+            }
+        }
+        Err(format!("cannot set the position of group {group}: {}", klamm_base::error::name(refusal)))
     }
 
     /// Commits the end of each partition where these consumers have no offset and would start at the end.
@@ -198,6 +249,13 @@ impl VirtualCluster {
         for (group, topics) in &readers.groups {
             let failed = |failure| format!("cannot set the position of group {group}: {failure}");
             let committed = groups::committed(client, group).await.map_err(failed)?;
+            let is_missing = |topic: &str| logs.keys().all(|partition| *partition.topic != *topic);
+            let missing: Vec<_> = readers
+                .assigned
+                .iter()
+                .filter(|(topic, _)| topics.contains_key(*topic) && is_missing(topic))
+                .collect();
+            self.position_in_missing_topics(group, &missing).await?;
             let mut positions = BTreeMap::new();
             for (partition, offsets) in
                 logs.iter().filter(|(partition, _)| !committed.contains_key(partition))

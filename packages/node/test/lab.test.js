@@ -109,7 +109,7 @@ test('records come back as they were written', async (t) => {
 test('settings can be Maps, and a time a Date', async () => {
   const cluster = await kafka({ topics: new Map([['orders', 3]]), config: new Map([['message.max.bytes', 200]]) })
   await cluster.produce('orders', { value: 'apples', partition: 2 })
-  await assert.rejects(cluster.produce('orders', { value: 'x'.repeat(200) }), /large/i)
+  await assert.rejects(cluster.produce('orders', { value: 'x'.repeat(200) }), /max\.message\.bytes=200/)
   const later = new Date(Date.now() + 86_400_000)
   await cluster.clock.stop()
   await cluster.clock.to(later)
