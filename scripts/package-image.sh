@@ -223,11 +223,11 @@ test_frameworks() {
   local name
   need mvn maven default-jdk-headless
   for name in spring quarkus; do
-    mkdir -p "$WORK/$name"/src/{test/java/example,main/resources}
+    mkdir -p "$WORK/$name"/src/{test/java,main/resources}
     cp "$TESTS/$name/pom.xml" "$WORK/$name"
-    cp "$TESTS/$name"/*.java "$WORK/$name/src/test/java/example"
+    cp "$TESTS/$name"/*.java "$WORK/$name/src/test/java"
   done
-  example spring | diff - <(tail -n +3 "$TESTS/spring/KlammConfiguration.java") || fail "the manual has another KlammConfiguration"
+  example spring | diff - "$TESTS/spring/KlammConfiguration.java" || fail "the manual has another KlammConfiguration"
   example quarkus | cat - "$TESTS/quarkus/channels.properties" >"$WORK/quarkus/src/main/resources/application.properties"
   for name in spring quarkus; do
     mvn --batch-mode --file "$WORK/$name/pom.xml" -DfailIfNoTests -DargLine=-XX:TieredStopAtLevel=1 test >"$WORK/log" 2>&1 ||

@@ -35,6 +35,9 @@ services:
     image: klamm
     command: [tail, -f, /dev/null]
     stop_signal: SIGKILL
+networks:
+  # The brokers ask whoever has a name like theirs.
+  default: { internal: true }
 volumes:
   one:
   two:

@@ -1,5 +1,3 @@
-package example;
-
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import java.util.concurrent.CompletableFuture;
