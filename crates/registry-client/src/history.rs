@@ -430,6 +430,11 @@ mod tests {
         for (versions, payload, expected) in [
             (vec![a.clone(), record("A", &[&m])], &[2][..], json!([plain, {"m": 1}])),
             (vec![a.clone(), record("A", &[&added])], &[2], json!([plain, defaulted])),
+            (
+                vec![a.clone(), grown.clone(), record("A", &[&n, &json!({"name": "c", "type": "int"})])],
+                &[2],
+                json!([plain, defaulted]),
+            ),
             (vec![a.clone(), renamed, record("B", &[&n, &added])], &[2], json!([plain, defaulted])),
             (vec![json!([a, b]), json!([b, grown])], &[0, 2], json!([plain, defaulted])),
             (vec![json!([a, b]), json!([b, grown])], &[2, 2], json!([plain, plain])),

@@ -147,7 +147,7 @@ impl Contents {
 
     pub fn shapes(&self) -> Shapes {
         let [mut key, mut value] = self.envelopes.each_ref().map(|side| side.shape().cloned());
-        let mut differing = self.envelopes[1].differing().clone();
+        let mut differing = self.envelopes[1].differing();
         differing.extend(self.registry.iter().flat_map(|(_, history)| history.differing()));
         for shape in self.keys.values() {
             widen(&mut key, shape.clone());

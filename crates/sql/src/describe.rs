@@ -1,12 +1,12 @@
 //! Finds the fields of a topic before it is read: in its subject, and in its first and last records.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crate::columns::{Content, Contents};
 use crate::error::Error;
 use klamm_client::cluster::Cluster;
-use klamm_client::reader::{Extent, Scan};
+use klamm_client::reader::{Chunks, Extent, Scan};
 use klamm_protocol::batch::RecordView;
 use klamm_registry::Part;
 use klamm_registry_client::{Client, Format};
@@ -28,7 +28,7 @@ pub(crate) struct Sample {
 }
 
 fn envelope(record: &RecordView) -> Option<Envelope<'_>> {
-    Envelope::split(str::from_utf8(record.value.as_ref()?).ok()?)
+    Envelope::of(record.value.as_ref()?)
 }
 
 impl Sample {
@@ -75,6 +75,22 @@ impl Sample {
                     };
                     self.add(&record, bytes_max).await?;
                 }
+            }
+        }
+        // The first records of a new schema may be in any partition.
+        let others: Vec<_> =
+            extents.iter().filter(|extent| extent.start < extent.stable).skip(PARTITIONS).collect();
+        if let Some(Extent { partition, topic_id, .. }) = others.first().filter(|_| self.newest.is_some()) {
+            let tails = others
+                .iter()
+                .map(|extent| (extent.partition.partition, extent.start..extent.stable))
+                .collect();
+            let mut chunks = Chunks::new(cluster, &partition.topic, *topic_id, HashMap::new());
+            let newest = chunks.newest(tails, |record| envelope(record).is_some()).await;
+            if let Some(record) =
+                newest.map_err(|failure| crate::read::unreadable(&partition.topic, &failure))?
+            {
+                self.add(&record, bytes_max).await?;
             }
         }
         Ok(())

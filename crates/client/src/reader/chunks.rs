@@ -1,6 +1,7 @@
 //! Fetches the batches of a partition, each with the outcome of its transaction.
 
 use std::collections::HashMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,13 +13,16 @@ use uuid::Uuid;
 use crate::cluster::Cluster;
 use crate::failure::{Failure, check};
 use crate::offsets::{EARLIEST, list_offsets};
-use crate::partition::{Aborted, batches, fetch_at, fetch_request, fetched};
+use crate::partition::{Aborted, batches, fetch_at, fetch_request, fetched, invalid};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, Offset, TopicPartition};
-use klamm_protocol::batch::BatchView;
+use klamm_protocol::batch::{BatchView, RecordView};
 
 /// Size of a fetch.
 pub const FETCH_BYTES_MAX: i32 = 4 << 20;
+/// The end of a partition, which may have tombstones and transaction markers, and the size of a fetch there.
+const TAIL_OFFSETS: Offset = 8;
+const TAIL_BYTES: i32 = 64 << 10;
 /// Empty, throttled fetches after which a batch counts as larger than the quota ever allows.
 const STALLS_MAX: u32 = 4;
 /// Time that a fetch waits for records that are known to exist. A new leader's high watermark may be behind.
@@ -96,6 +100,38 @@ impl Chunks {
             return Err(Failure::Failed(text));
         }
         Ok(chunk)
+    }
+
+    /// Returns the latest wanted record among the last ones of these partitions. A quota ends the search.
+    pub async fn newest(
+        &mut self,
+        partitions: Vec<(i32, Range<Offset>)>,
+        is_wanted: fn(&RecordView) -> bool,
+    ) -> Result<Option<RecordView>, Failure> {
+        let mut newest = None::<RecordView>;
+        for (partition, Range { start, end }) in partitions {
+            let mut from = start.max(end - TAIL_OFFSETS);
+            while from < end {
+                let chunk = self.read(partition, from, TAIL_BYTES).await?;
+                for (batch, _) in
+                    chunk.batches.iter().filter(|(_, outcome)| *outcome != Some(Outcome::Aborted))
+                {
+                    for record in batch.records().map_err(|error| invalid(&error))? {
+                        let record = record.map_err(|error| invalid(&error))?;
+                        let is_later =
+                            newest.as_ref().is_none_or(|newest| newest.timestamp <= record.timestamp);
+                        if (from..end).contains(&record.offset) && is_later && is_wanted(&record) {
+                            newest = Some(record);
+                        }
+                    }
+                }
+                if !chunk.throttle.is_zero() {
+                    return Ok(newest);
+                }
+                from = chunk.next;
+            }
+        }
+        Ok(newest)
     }
 
     /// Like [`Self::read`], but a chunk may be empty for any reason.

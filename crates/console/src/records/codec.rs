@@ -149,11 +149,7 @@ impl Codec {
 
     /// Names whose meaning depends on the schema version, in the values so far.
     pub(crate) fn differing(&self) -> Vec<String> {
-        self.history
-            .iter()
-            .flat_map(History::differing)
-            .chain(self.envelopes[1].differing().clone())
-            .collect()
+        self.history.iter().flat_map(History::differing).chain(self.envelopes[1].differing()).collect()
     }
 
     pub(crate) async fn read(&mut self, record: RecordView) -> Read {
@@ -186,13 +182,16 @@ impl Codec {
     }
 
     fn envelope(&mut self, side: usize, bytes: &[u8]) -> Option<Content> {
-        // A search must not validate the UTF-8 of every record.
-        let members = bytes.trim_ascii_start().strip_prefix(b"{")?.trim_ascii_start();
-        if !members.starts_with(br#""schema""#) || self.encodings[side] != Encoding::Automatic {
-            return None;
-        }
-        let (text, _) = self.envelopes[side].read(&Envelope::split(str::from_utf8(bytes).ok()?)?).ok()?;
-        let payload = serde_json::from_str::<Payload<'_>>(&text).ok()?.payload.get().to_owned();
-        Some(Content { text, encoding: Encoding::Text, schema: None, payload: Some(payload), resolved: None })
+        let envelope = Envelope::of(bytes).filter(|_| self.encodings[side] == Encoding::Automatic)?;
+        let (text, resolved) = self.envelopes[side].read(&envelope).ok()?;
+        let payload =
+            |text: &str| Some(serde_json::from_str::<Payload<'_>>(text).ok()?.payload.get().to_owned());
+        let (payload, resolved) = (Some(payload(&text)?), resolved.as_deref().and_then(payload));
+        Some(Content { text, encoding: Encoding::Text, schema: None, payload, resolved })
+    }
+
+    /// Also reads values that carry their own schema in terms of this one.
+    pub(crate) fn resolve_as(&mut self, newest: &Envelope<'_>) {
+        self.envelopes[1].resolve_as(newest);
     }
 }

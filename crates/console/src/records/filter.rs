@@ -174,11 +174,15 @@ impl Filter {
     /// Why the field filter may not say what the user meant, judging by the records so far and by the fields that
     /// differ between their schemas.
     pub(crate) fn doubts(&self, differing: &[String]) -> Vec<String> {
+        self.field.iter().flat_map(Condition::doubts).chain(self.version_doubts(differing)).collect()
+    }
+
+    pub(crate) fn version_doubts(&self, differing: &[String]) -> Vec<String> {
         let named =
             differing.iter().filter(|name| self.field.as_ref().is_some_and(|field| field.names(name)));
-        let versions =
-            named.map(|name| format!("\"{name}\" differs between schema versions: check older records."));
-        self.field.iter().flat_map(Condition::doubts).chain(versions).collect()
+        named
+            .map(|name| format!("\"{name}\" differs between schema versions: check older records."))
+            .collect()
     }
 
     pub(crate) fn reads_fields(&self) -> bool {

@@ -19,6 +19,7 @@ use klamm_base::types::{Offset, TimestampMs};
 use klamm_client::partition::invalid;
 use klamm_client::reader::{Chunks, FETCH_BYTES_MAX, Outcome};
 use klamm_protocol::batch::{BatchView, RecordView, Records};
+use klamm_schema::value::connect::Envelope;
 use klamm_security::acl::Operation;
 
 /// Size of the first fetch in a partition, and of the smallest.
@@ -134,11 +135,17 @@ pub(crate) fn undecoded_text(records: u64) -> String {
     )
 }
 
+fn envelope(record: &RecordView) -> Option<Envelope<'_>> {
+    Envelope::of(record.value.as_ref()?)
+}
+
 /// Reads and filters the records of a topic.
 pub(crate) struct Scanner {
     reader: Chunks,
     codec: Codec,
     pub(crate) filter: Filter,
+    /// Offsets of all partitions, as long as a field filter has not met a Connect envelope and looked up the newest.
+    extents: Option<Vec<(i32, Range<Offset>)>>,
     /// The unread remainder of the last step's fetch.
     rest: Option<Rest>,
     /// The partial result of a window that [`Self::advance`] did not finish.
@@ -182,11 +189,30 @@ impl Scanner {
                 .resolving(visit.registry().filter(|_| wanted.filter.reads_fields()))
         });
         let (reader, codec, filter) = (topic.chunks(visit), codec.unwrap_or_default(), wanted.filter.clone());
-        Self { reader, codec, filter, rest: None, window: None, throttle: Duration::ZERO, undecoded: 0 }
+        let extents = topic
+            .partitions
+            .iter()
+            .filter_map(|one| Some((one.partition, one.start_offset?..one.end_offset?)));
+        let extents = filter.reads_fields().then(|| extents.collect());
+        Self {
+            reader,
+            codec,
+            filter,
+            extents,
+            rest: None,
+            window: None,
+            throttle: Duration::ZERO,
+            undecoded: 0,
+        }
     }
 
     pub(crate) fn doubts(&self) -> Vec<String> {
         self.filter.doubts(&self.codec.differing())
+    }
+
+    /// The doubts by which the result may be incomplete.
+    pub(crate) fn version_doubts(&self) -> Vec<String> {
+        self.filter.version_doubts(&self.codec.differing())
     }
 
     /// Waits as long as a quota has asked for.
@@ -242,6 +268,11 @@ impl Scanner {
             let size = length(&record.key) + length(&record.value) + headers.1;
             (step.next, step.bytes) = (record.offset.saturating_add(1), step.bytes + size);
             step.latest = step.latest.max(Some(record.timestamp));
+            if let Some(extents) = self.extents.take_if(|_| envelope(&record).is_some()) {
+                let newest =
+                    Box::pin(self.reader.newest(extents, |record| envelope(record).is_some())).await?;
+                newest.iter().filter_map(envelope).for_each(|newest| self.codec.resolve_as(&newest));
+            }
             let read = self.codec.read(record).await;
             let decoded = [&read.key, &read.value]
                 .into_iter()

@@ -145,6 +145,12 @@ impl<'a> Envelope<'a> {
         parsed.filter(|envelope| envelope.schema().starts_with('{'))
     }
 
+    /// Like [`Self::split`]. It does not validate the UTF-8 of other records.
+    pub fn of(bytes: &'a [u8]) -> Option<Self> {
+        let members = bytes.trim_ascii_start().strip_prefix(b"{")?.trim_ascii_start();
+        members.starts_with(br#""schema""#).then(|| Self::split(str::from_utf8(bytes).ok()?))?
+    }
+
     /// Envelopes with the same text have the same shape.
     pub fn schema(&self) -> &'a str {
         self.schema.get()
@@ -185,6 +191,14 @@ fn describe(schema: &Json, nesting: &mut Nesting) -> Shape {
         "boolean" => Shape::Boolean,
         "int8" | "int16" | "int32" | "int64" => Shape::Integer,
         "float" | "double" => Shape::Float,
+        "string" if text("name") == "io.debezium.data.Enum" => {
+            let allowed = schema.get("parameters").and_then(|all| all.get("allowed")?.as_str());
+            // Debezium escapes a comma within a constant.
+            Shape::enumeration(
+                "",
+                allowed.filter(|all| !all.contains('\\')).into_iter().flat_map(|all| all.split(',')),
+            )
+        }
         "string" | "bytes" => Shape::TEXT,
         "array" => nesting.enter(None, 1, |nesting| Shape::Array(inner("items", nesting))),
         // With other keys, a map is an array of pairs.

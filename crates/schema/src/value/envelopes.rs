@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use super::connect::{Envelope, to_plain};
-use super::{Evolution, Reading, Shape};
+use super::{Evolution, Field, Reading, Shape};
 
 /// Bytes of the schemas that are cached.
 const SCHEMA_BYTES_MAX: usize = 4 << 20;
@@ -16,7 +16,27 @@ pub struct Envelopes {
     /// Covers all envelopes so far, and those since [`Self::resolve_as`].
     all: Option<Shape>,
     resolved: Option<Shape>,
-    differing: BTreeSet<String>,
+    retyped: BTreeSet<String>,
+    /// Paths of the fields that have a default in any schema, and of those that all envelopes have or get.
+    defaulted: BTreeSet<Path>,
+    common: Option<BTreeSet<Path>>,
+}
+
+type Path = Vec<String>;
+
+/// Returns the paths of a type's fields, or only of those with a default.
+fn paths(shape: &Shape, needs_default: bool) -> Vec<Path> {
+    if let Shape::Array(item) | Shape::Map(item) = shape {
+        return paths(item, needs_default);
+    }
+    let of_field = |field: &Field| {
+        let is_wanted = !needs_default || field.default.as_ref().is_some_and(|default| default != "null");
+        let mut found = paths(&field.shape, needs_default);
+        found.extend(is_wanted.then(Path::new));
+        found.iter_mut().for_each(|path| path.insert(0, field.name.clone()));
+        found
+    };
+    shape.fields().iter().flat_map(of_field).collect()
 }
 
 fn payload_name(envelope: &Shape) -> Option<&str> {
@@ -51,13 +71,14 @@ impl Envelopes {
         let newest = self.newest.as_ref().filter(|newest| payload_name(newest) == payload_name(&written));
         let evolution = newest.map(|newest| Evolution::between(&written, newest, Reading::AsNewest));
         let shape = evolution.as_ref().map_or(&written, |evolution| &evolution.shape);
-        self.differing.extend(evolution.iter().flat_map(|evolution| &evolution.differing).cloned());
+        self.retyped.extend(evolution.iter().flat_map(|evolution| &evolution.differing).cloned());
         if let Some(earlier) = &self.resolved {
-            // Either may be the newer one.
-            for (old, new) in [(earlier, shape), (shape, earlier)] {
-                self.differing.append(&mut Evolution::between(old, new, Reading::AsWritten).differing);
-            }
+            self.retyped.append(&mut Evolution::between(earlier, shape, Reading::AsNewest).differing);
         }
+        let filled = newest.into_iter().flat_map(|newest| paths(newest, true));
+        let own: BTreeSet<_> = paths(&written, false).into_iter().chain(filled).collect();
+        self.common.get_or_insert_with(|| own.clone()).retain(|path| own.contains(path));
+        self.defaulted.extend(paths(&written, true));
         for merged in [&mut self.all, &mut self.resolved] {
             *merged = merged.take().into_iter().chain([shape.clone()]).reduce(Shape::merge);
         }
@@ -70,7 +91,8 @@ impl Envelopes {
     }
 
     /// Names whose meaning depends on the version, among the envelopes so far.
-    pub fn differing(&self) -> &BTreeSet<String> {
-        &self.differing
+    pub fn differing(&self) -> BTreeSet<String> {
+        let lacking = self.common.iter().flat_map(|common| self.defaulted.difference(common));
+        lacking.filter_map(|path| path.last()).chain(&self.retyped).cloned().collect()
     }
 }

@@ -203,6 +203,10 @@ impl Resolver {
     fn field(&mut self, old: &Field, new: &mut Field) -> Option<Change> {
         let (shape, change) = self.resolve(&old.shape, &new.shape);
         new.shape = shape;
+        // Records from before the field still need the default that it was added with.
+        if new.number.is_none() && new.default.is_none() {
+            new.default.clone_from(&old.default);
+        }
         for name in old.aliases.iter().chain([&old.name]) {
             if *name != new.name && !new.aliases.contains(name) {
                 new.aliases.push(name.clone());

@@ -119,20 +119,21 @@ impl<'a> Rewriter<'a, '_> {
         }
     }
 
-    /// Refuses a column of a set operation with numbers and with texts that could stand for them. A `UNION` may also
-    /// collect labels and aggregates.
-    pub(super) fn check_set(&self, name: &str, terms: &[&Term<'_>], is_union: bool) -> Result<()> {
-        let is_label = |term: &Term<'_>| {
-            is_union && term.origin.is_none()
-                || term.literal.as_ref().is_some_and(|text| parse_number(text).is_none())
+    /// Refuses a column of a compound `SELECT` that has numbers, and texts that look like numbers.
+    pub(super) fn check_compound(&self, position: usize, terms: &[&Term<'_>]) -> Result<()> {
+        let is_number = |term: &&Term<'_>| matches!(self.class(term), Some(Class::Number | Class::Decimal));
+        let has_digits = |term: &&Term<'_>| match (&term.literal, &term.origin) {
+            _ if self.class(term) != Some(Class::Text) => false,
+            (Some(text), _) => parse_number(text).is_some(),
+            (None, Some(_)) => {
+                self.sample(term, "max(typeof(klamm_try_number(one)) IN ('integer', 'real'))") == Some(true)
+            }
+            (None, None) => matches!(term.kind, Type::Key(_)),
         };
-        let classes: Vec<_> =
-            terms.iter().filter(|term| !is_label(term)).filter_map(|term| self.class(term)).collect();
-        if classes.contains(&Class::Text)
-            && [Class::Number, Class::Decimal].iter().any(|one| classes.contains(one))
-        {
+        if terms.iter().any(is_number) && terms.iter().any(has_digits) {
             return refuse(format!(
-                "{name} is a number in one SELECT and a text in another, and those are never equal: convert one with CAST"
+                "column {position} is a number in one SELECT and a text in another, and those are never equal: convert one \
+                 with CAST"
             ));
         }
         Ok(())
@@ -140,20 +141,18 @@ impl<'a> Rewriter<'a, '_> {
 
     /// `None` if there are no values to look at.
     fn has_numbers(&self, term: &Term<'_>) -> Option<bool> {
-        let (Type::Unknown | Type::Json(_), Some(Origin { topic, schema, sql })) = (term.kind, &term.origin)
-        else {
-            return None;
-        };
+        let is_untyped = matches!(term.kind, Type::Unknown | Type::Json(_));
+        is_untyped.then(|| self.sample(term, "min(typeof(one) IN ('integer', 'real'))"))?
+    }
+
+    /// Evaluates an aggregate of `one` over the first values of a term.
+    fn sample(&self, term: &Term<'_>, aggregate: &str) -> Option<bool> {
+        let Origin { topic, schema, sql } = term.origin.as_ref()?;
         let table = quoted(&self.topics[*topic].source.topic);
-        let values = format!(
-            "SELECT typeof({sql}) AS class FROM {schema}.{table} WHERE ({sql}) NOT NULL LIMIT {SAMPLE}"
-        );
+        let values =
+            format!("SELECT {sql} AS one FROM {schema}.{table} WHERE ({sql}) NOT NULL LIMIT {SAMPLE}");
         // The expression may fail for rows that the statement excludes.
-        self.database
-            .query_row(&format!("SELECT min(class IN ('integer', 'real')) FROM ({values})"), [], |row| {
-                row.get(0)
-            })
-            .ok()
+        self.database.query_row(&format!("SELECT {aggregate} FROM ({values})"), [], |row| row.get(0)).ok()
     }
 }
 

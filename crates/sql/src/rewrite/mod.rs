@@ -51,6 +51,8 @@ struct Rewriter<'a, 'd> {
     /// The innermost is last.
     scopes: Vec<Scope<'a>>,
     commons: Vec<Common<'a>>,
+    /// True once the outermost `SELECT` has begun.
+    has_begun: bool,
     has_aggregate: bool,
     has_packed_window: bool,
     /// True within the modifier of a date function, where a time can only mean its number.
@@ -76,6 +78,7 @@ pub fn rewrite<'a>(database: &Connection, sql: &str, topics: &'a [Topic]) -> Res
         topics,
         scopes: Vec::new(),
         commons: Vec::new(),
+        has_begun: false,
         has_aggregate: false,
         has_packed_window: false,
         is_in_modifier: false,

@@ -77,7 +77,7 @@ impl<'a> Query<'a> {
                     Form::Expression(_) if arm.before.ends_with('(') => {}
                     Form::Expression(alias) => *alias = format!(" AS {}", quoted(&output.name)),
                 }
-                output.term = Term { kind, unpacked: None, ..term };
+                output.term = Term { kind, unpacked: None, constants: None, ..term };
             }
         }
         Ok(self)
@@ -93,7 +93,7 @@ impl<'a> Query<'a> {
 
 impl<'a> Rewriter<'a, '_> {
     pub(super) fn select(&mut self, select: &Select<'_>) -> Result<Query<'a>> {
-        let outer = self.commons.len();
+        let (outer, is_nested) = (self.commons.len(), std::mem::replace(&mut self.has_begun, true));
         let with = select.with.as_ref().map(|with| self.with(with)).transpose()?.unwrap_or_default();
         let compounds =
             select.body.compounds.iter().flatten().map(|next| (format!(" {}", next.operator), &next.select));
@@ -115,16 +115,14 @@ impl<'a> Rewriter<'a, '_> {
         after += &self.clause("LIMIT", select.limit.map(|limit| &limit.expr))?;
         after += &self.clause("OFFSET", select.limit.and_then(|limit| limit.offset.as_ref()))?;
         self.commons.truncate(outer);
-        let has = |wanted: fn(CompoundOperator) -> bool| {
-            select.body.compounds.iter().flatten().any(|next| wanted(next.operator))
-        };
-        if has(|operator| operator != CompoundOperator::UnionAll) {
-            let is_union =
-                !has(|operator| matches!(operator, CompoundOperator::Except | CompoundOperator::Intersect));
-            for (index, first) in arms[0].outputs.iter().enumerate() {
+        let compares =
+            select.body.compounds.iter().flatten().any(|next| next.operator != CompoundOperator::UnionAll);
+        // An outer query may group or join the rows.
+        if compares || is_nested && parts.len() > 1 {
+            for index in 0..arms[0].outputs.len() {
                 let terms: Vec<_> =
                     arms.iter().filter_map(|arm| Some(&arm.outputs.get(index)?.term)).collect();
-                self.check_set(&first.name, &terms, is_union)?;
+                self.check_compound(index + 1, &terms)?;
             }
         }
         arms.last_mut().into_iter().for_each(|last| last.after += &after);

@@ -51,6 +51,8 @@ async fn values_keep_their_meaning() {
         ),
         ("select id from t where amount > 12345678901234567890.19", "2"),
         ("select count(*) from t a join t b using ('id')", "3"),
+        ("select count(*) from (select s from j union select id from t)", "5"),
+        ("select min(key) from j union all select min(id) from t", "1 1"),
         ("select id from t except select cast(key as integer) from j", "3"),
         ("select max(id) from t union select 'all' union select max(s) from j order by 1", "3 all b"),
         ("select id from t where amount in (select n from j) and (id, amount) = (1, '0.1')", "1"),
@@ -149,6 +151,11 @@ async fn what_has_no_meaning_is_refused() {
         ("select id from t except select key from j", "convert one with CAST"),
         ("select id from t union select id from j", "convert one with CAST"),
         ("select n from j intersect values ('0.1')", "convert one with CAST"),
+        (
+            "select count(distinct k) from (select key k from j union all select id from t)",
+            "convert one with CAST",
+        ),
+        ("select max(key) from j union select id from t", "convert one with CAST"),
         ("select amuont from t", "The fields of t are id, zip, amount"),
         ("select 'a' regexp '('", "unclosed group"),
     ] {
@@ -282,6 +289,10 @@ async fn older_envelopes_get_the_default_of_an_added_column_or_a_warning() {
         let table = run(sql, values(&[old.as_bytes(), new.as_bytes()])).await;
         assert_eq!((&*rows(&table)[0], table.inputs[0].warnings().len()), (expected, warnings), "{sql}");
     }
+    let newest = new.replace(r#","default":1"#, "");
+    let table =
+        run("select sum(qty) from t", values(&[old.as_bytes(), new.as_bytes(), newest.as_bytes()])).await;
+    assert!(table.inputs[0].warnings()[0].contains("'qty' differs"));
 }
 
 #[test]
