@@ -18,7 +18,8 @@ type Pair = (Key, Vec<u8>);
 /// One copy of `_schemas`.
 pub struct Replay {
     registry: Registry,
-    last_timestamp: i64,
+    /// Timestamp of the last change, and the number of changes.
+    progress: (i64, usize),
     /// Records of features that the state does not hold.
     foreign: Vec<Record>,
 }
@@ -37,7 +38,7 @@ impl Default for Replay {
     fn default() -> Self {
         let (cluster_id, version, commit_id) = Default::default();
         let settings = Settings { cluster_id, version, commit_id, level: Level::Backward, record_bytes: 0 };
-        Self { registry: Registry::new(settings), last_timestamp: i64::MIN, foreign: Vec::new() }
+        Self { registry: Registry::new(settings), progress: (i64::MIN, 0), foreign: Vec::new() }
     }
 }
 
@@ -45,10 +46,15 @@ impl Replay {
     /// Takes the next record. An unreadable one only reserves its id.
     pub fn add(&mut self, key: &[u8], value: Option<&[u8]>, timestamp: i64) {
         drop(self.registry.apply(Some(key), value, self.registry.next_offset, timestamp));
-        self.last_timestamp = timestamp.max(self.last_timestamp);
-        if Key::decode(key) == Ok(Key::Association) {
-            self.foreign.push(Record { key: key.to_vec(), value: value.map(<[u8]>::to_vec) });
+        match Key::decode(key) {
+            // The reservations of an earlier restore do not make its schemas newer.
+            Ok(Key::HighestId(_) | Key::Noop) => return,
+            Ok(Key::Association) => {
+                self.foreign.push(Record { key: key.to_vec(), value: value.map(<[u8]>::to_vec) })
+            }
+            Ok(_) | Err(_) => {}
         }
+        self.progress = (timestamp.max(self.progress.0), self.progress.1 + 1);
     }
 
     /// Combines this restored log with another copy. Afterwards each context skips `skipped` ids, and gives only ids above
@@ -57,8 +63,7 @@ impl Replay {
     /// # Errors
     /// Returns an id that has different schemas in the two.
     pub fn merge(&self, other: &Self, skipped: i32, least: i32) -> Result<Merged, i32> {
-        let age = |copy: &Self| (copy.last_timestamp, copy.registry.next_offset);
-        let is_other_later = age(other) > age(self);
+        let is_other_later = other.progress > self.progress;
         let (earlier, later) = if is_other_later {
             (&self.registry, &other.registry)
         } else {

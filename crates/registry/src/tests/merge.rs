@@ -89,6 +89,16 @@ fn a_reference_follows_a_version_that_gets_another_subject() {
 }
 
 #[test]
+fn the_reservations_of_a_restore_do_not_make_it_the_later_copy() {
+    let mut backup = Server::new();
+    backup.register("a", &avro("A", "x"));
+    let mut bucket = backup.clone();
+    bucket.register("a", &avro("A", "y"));
+    let restored = merged(&backup, &Server::new());
+    assert_eq!(merged(&restored, &bucket).ask("GET /subjects/a/versions"), json!([1, 2]));
+}
+
+#[test]
 fn copies_that_disagree_on_an_id_are_refused() {
     let [one, other] = ["x", "y"].map(|field| {
         let mut server = Server::new();
