@@ -435,6 +435,7 @@ mod tests {
                 &[2],
                 json!([plain, defaulted]),
             ),
+            (vec![a.clone(), grown.clone(), record("A", &[&m])], &[2], json!([plain, {"m": 1}, "c"])),
             (vec![a.clone(), renamed, record("B", &[&n, &added])], &[2], json!([plain, defaulted])),
             (vec![json!([a, b]), json!([b, grown])], &[0, 2], json!([plain, defaulted])),
             (vec![json!([a, b]), json!([b, grown])], &[2, 2], json!([plain, plain])),

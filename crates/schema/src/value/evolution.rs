@@ -176,7 +176,10 @@ impl Resolver {
         for field in &old.fields {
             written.entry(field.name.clone()).or_insert_with(|| {
                 let kept = Some(field).filter(|field| !taken.contains(&field.name));
-                self.unresolved.extend(kept.is_none().then(|| field.name.clone()));
+                // Records from before a removed field no longer get its default.
+                let had_default =
+                    field.number.is_none() && field.default.as_ref().is_some_and(|json| json != "null");
+                self.unresolved.extend((kept.is_none() || had_default).then(|| field.name.clone()));
                 // Avro may promote the value to another branch.
                 if is_union(&new.fields) {
                     self.give_up();
