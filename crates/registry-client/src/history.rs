@@ -150,6 +150,7 @@ impl History {
             self.firsts.entry(writer.name().map(str::to_owned)).or_insert_with(|| evolution.shape.clone());
         step(first, &evolution.shape, Reading::AsWritten);
         step(&evolution.shape, first, Reading::AsWritten);
+        differing.append(&mut evolution.guessed);
         evolution.differing = differing;
         Ok(evolution)
     }
@@ -436,6 +437,16 @@ mod tests {
                 json!([plain, defaulted]),
             ),
             (vec![a.clone(), grown.clone(), record("A", &[&m])], &[2], json!([plain, {"m": 1}, "c"])),
+            (vec![grown.clone(), a.clone()], &[2, 18], json!([defaulted, defaulted])),
+            (
+                vec![
+                    a.clone(),
+                    grown.clone(),
+                    record("A", &[&n, &json!({"name": "c", "type": "int", "default": 8})]),
+                ],
+                &[2],
+                json!([plain, {"n": 1, "c": 8}, "c"]),
+            ),
             (vec![a.clone(), renamed, record("B", &[&n, &added])], &[2], json!([plain, defaulted])),
             (vec![json!([a, b]), json!([b, grown])], &[0, 2], json!([plain, defaulted])),
             (vec![json!([a, b]), json!([b, grown])], &[2, 2], json!([plain, plain])),

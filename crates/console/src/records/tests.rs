@@ -239,10 +239,20 @@ async fn old_records_are_filtered_with_new_names_and_defaults() {
 #[tokio::test]
 async fn an_older_envelope_matches_with_the_defaults_of_the_newest() {
     let wrap = |fields| format!(r#"{{"schema":{{"type":"struct","fields":[{fields}]}},"payload":{{}}}}"#);
-    let (old, new) = (wrap(""), wrap(r#"{"field":"qty","type":"int32","default":1}"#));
+    let (old, new) = (
+        wrap(""),
+        wrap(
+            r#"{"field":"qty","type":"int32","default":1},{"field":"note","type":"string","optional":true}"#,
+        ),
+    );
     let mut codec = Codec::default();
     codec.resolve_as(&klamm_schema::value::connect::Envelope::split(&new).unwrap());
-    check(&codec.read(record(b"", old.as_bytes(), &[])).await, "field", "qty=1", "qty=2; qty != 1");
+    check(
+        &codec.read(record(b"", old.as_bytes(), &[])).await,
+        "field",
+        "qty=1; note=null; note != x",
+        "qty=2; qty != 1",
+    );
 }
 
 #[tokio::test]

@@ -212,7 +212,10 @@ fn describe(schema: &Json, nesting: &mut Nesting) -> Shape {
                 fields.filter_map(|field| {
                     let (name, shape) = (field.get("field")?.as_str()?, describe(field, nesting));
                     let default = field.get("default").and_then(|stored| to_plain(&shape, stored).ok());
-                    let default = default.map(|plain| plain.to_text(Dialect::Standard));
+                    let is_optional = field.get("optional") == Some(&Json::Bool(true));
+                    let default = default
+                        .or(is_optional.then_some(Json::Null))
+                        .map(|plain| plain.to_text(Dialect::Standard));
                     Some(Field { default, ..Field::new(name, shape) })
                 }),
             )

@@ -1,9 +1,9 @@
 //! The schema versions among the Connect envelopes of one topic's keys or values.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::connect::{Envelope, to_plain};
-use super::{Evolution, Field, Reading, Shape};
+use super::{Evolution, Reading, Shape};
 
 /// Bytes of the schemas that are cached.
 const SCHEMA_BYTES_MAX: usize = 4 << 20;
@@ -17,26 +17,24 @@ pub struct Envelopes {
     all: Option<Shape>,
     resolved: Option<Shape>,
     retyped: BTreeSet<String>,
-    /// Paths of the fields that have a default in any schema, and of those that all envelopes have or get.
-    defaulted: BTreeSet<Path>,
+    /// The defaults in any schema, and the fields that all have.
+    defaults: BTreeSet<(Path, String)>,
     common: Option<BTreeSet<Path>>,
 }
 
 type Path = Vec<String>;
 
-/// Returns the paths of a type's fields, or only of those with a default.
-fn paths(shape: &Shape, needs_default: bool) -> Vec<Path> {
+/// Returns the paths of a type's fields, with their defaults.
+fn paths(shape: &Shape) -> Vec<(Path, Option<&str>)> {
     if let Shape::Array(item) | Shape::Map(item) = shape {
-        return paths(item, needs_default);
+        return paths(item);
     }
-    let of_field = |field: &Field| {
-        let is_wanted = !needs_default || field.default.as_ref().is_some_and(|default| default != "null");
-        let mut found = paths(&field.shape, needs_default);
-        found.extend(is_wanted.then(Path::new));
-        found.iter_mut().for_each(|path| path.insert(0, field.name.clone()));
-        found
-    };
-    shape.fields().iter().flat_map(of_field).collect()
+    let mut all = Vec::new();
+    for field in shape.fields() {
+        let inner = paths(&field.shape).into_iter().chain([(Path::new(), field.default.as_deref())]);
+        all.extend(inner.map(|(path, default)| ([vec![field.name.clone()], path].concat(), default)));
+    }
+    all
 }
 
 fn payload_name(envelope: &Shape) -> Option<&str> {
@@ -75,10 +73,11 @@ impl Envelopes {
         if let Some(earlier) = &self.resolved {
             self.retyped.append(&mut Evolution::between(earlier, shape, Reading::AsNewest).differing);
         }
-        let filled = newest.into_iter().flat_map(|newest| paths(newest, true));
-        let own: BTreeSet<_> = paths(&written, false).into_iter().chain(filled).collect();
-        self.common.get_or_insert_with(|| own.clone()).retain(|path| own.contains(path));
-        self.defaulted.extend(paths(&written, true));
+        let own = BTreeMap::from_iter(paths(&written));
+        self.common
+            .get_or_insert_with(|| own.keys().cloned().collect())
+            .retain(|path| own.contains_key(path));
+        self.defaults.extend(own.into_iter().filter_map(|(path, default)| Some((path, default?.to_owned()))));
         for merged in [&mut self.all, &mut self.resolved] {
             *merged = merged.take().into_iter().chain([shape.clone()]).reduce(Shape::merge);
         }
@@ -92,7 +91,12 @@ impl Envelopes {
 
     /// Names whose meaning depends on the version, among the envelopes so far.
     pub fn differing(&self) -> BTreeSet<String> {
-        let lacking = self.common.iter().flat_map(|common| self.defaulted.difference(common));
-        lacking.filter_map(|path| path.last()).chain(&self.retyped).cloned().collect()
+        let filled: BTreeMap<_, _> = self.newest.iter().flat_map(paths).collect();
+        let is_doubtful = |(path, default): &&(Path, String)| {
+            self.common.iter().any(|common| !common.contains(path))
+                && filled.get(path).copied().flatten().unwrap_or("null") != default
+        };
+        let doubtful = self.defaults.iter().filter(is_doubtful).filter_map(|(path, _)| path.last());
+        doubtful.chain(&self.retyped).cloned().collect()
     }
 }

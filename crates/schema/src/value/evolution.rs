@@ -42,6 +42,8 @@ pub struct Evolution {
     pub shape: Shape,
     /// Fields and enum constants that mean something else in these records than in newer ones, even after the conversion.
     pub differing: BTreeSet<String>,
+    /// Fields that these records lack, and whose default has changed since they were added.
+    pub guessed: BTreeSet<String>,
     change: Option<Change>,
 }
 
@@ -67,7 +69,7 @@ impl Evolution {
             (shape, change) = Resolver::default().resolve(old, new);
             newest.unresolved.append(&mut newest.converted);
         }
-        Self { shape, differing: newest.unresolved, change }
+        Self { shape, differing: newest.unresolved, guessed: newest.guessed, change }
     }
 
     /// `None` if the record stays as it is.
@@ -85,6 +87,7 @@ struct Resolver {
     path: Vec<(Option<String>, String)>,
     converted: BTreeSet<String>,
     unresolved: BTreeSet<String>,
+    guessed: BTreeSet<String>,
 }
 
 /// True for an Avro union of several types.
@@ -162,6 +165,7 @@ impl Resolver {
                 written.insert(source.name.clone(), (Some(field.name.clone()), self.field(source, field)));
                 self.path.pop();
             }
+            self.guessed.extend((source.is_none() && field.has_other_default).then(|| field.name.clone()));
             // Protobuf leaves out an optional field that is not set.
             if self.is_newest
                 && source.is_none_or(|source| source.number.is_some() && source.default.is_none())
@@ -176,15 +180,16 @@ impl Resolver {
         for field in &old.fields {
             written.entry(field.name.clone()).or_insert_with(|| {
                 let kept = Some(field).filter(|field| !taken.contains(&field.name));
-                // Records from before a removed field no longer get its default.
-                let had_default =
-                    field.number.is_none() && field.default.as_ref().is_some_and(|json| json != "null");
-                self.unresolved.extend((kept.is_none() || had_default).then(|| field.name.clone()));
+                self.unresolved.extend(kept.is_none().then(|| field.name.clone()));
                 // Avro may promote the value to another branch.
                 if is_union(&new.fields) {
                     self.give_up();
                 }
-                record.fields.extend(kept.map(|field| Field { default: None, ..field.clone() }));
+                record.fields.extend(kept.map(|field| Field {
+                    default: None,
+                    has_other_default: differs(field, "null"),
+                    ..field.clone()
+                }));
                 (kept.map(|field| field.name.clone()), None)
             });
         }
@@ -210,6 +215,7 @@ impl Resolver {
         if new.number.is_none() && new.default.is_none() {
             new.default.clone_from(&old.default);
         }
+        new.has_other_default |= differs(old, new.default.as_deref().unwrap_or("null"));
         for name in old.aliases.iter().chain([&old.name]) {
             if *name != new.name && !new.aliases.contains(name) {
                 new.aliases.push(name.clone());
@@ -235,6 +241,12 @@ impl Resolver {
             Change::Items(change.into())
         })
     }
+}
+
+/// True if a field has or had another default than this JSON. Protobuf's are implicit.
+fn differs(field: &Field, default: &str) -> bool {
+    field.has_other_default
+        || field.number.is_none() && field.default.as_ref().is_some_and(|own| own != default)
 }
 
 fn labels(shape: &Shape) -> &[String] {

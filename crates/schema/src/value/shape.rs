@@ -61,6 +61,8 @@ pub struct Field {
     pub symbols: BTreeMap<i32, String>,
     /// The JSON that a consumer gets from an older record, which lacks the field.
     pub default: Option<String>,
+    /// True if an earlier version had another default, which was the one for records from before the field.
+    pub has_other_default: bool,
     /// True if it excludes an earlier field, as in a oneof.
     pub is_alternative: bool,
 }

@@ -289,10 +289,12 @@ async fn older_envelopes_get_the_default_of_an_added_column_or_a_warning() {
         let table = run(sql, values(&[old.as_bytes(), new.as_bytes()])).await;
         assert_eq!((&*rows(&table)[0], table.inputs[0].warnings().len()), (expected, warnings), "{sql}");
     }
-    let newest = new.replace(r#","default":1"#, "");
-    let table =
-        run("select sum(qty) from t", values(&[old.as_bytes(), new.as_bytes(), newest.as_bytes()])).await;
-    assert!(table.inputs[0].warnings()[0].contains("'qty' differs"));
+    for default in ["", r#","default":2"#] {
+        let newest = new.replace(r#","default":1"#, default);
+        let table =
+            run("select sum(qty) from t", values(&[old.as_bytes(), new.as_bytes(), newest.as_bytes()])).await;
+        assert!(table.inputs[0].warnings()[0].contains("'qty' differs"));
+    }
 }
 
 #[test]

@@ -238,7 +238,7 @@ pub(crate) async fn tail_events(visit: &Arc<Visit>, name: &str) -> Result<Respon
     }
     let visit = Arc::clone(visit);
     Ok(Events::respond(|events| async move {
-        if let Err(error) = tail(&visit, topic, &wanted, &events).await {
+        if let Err(error) = Box::pin(tail(&visit, topic, &wanted, &events)).await {
             send_error(&visit, &events, &error).await;
         }
     }))
