@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream, ToSocketAddrs as _};
-use std::sync::{Mutex, Once, PoisonError, mpsc};
+use std::sync::{Mutex, Once, OnceLock, PoisonError, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -13,6 +13,9 @@ use klamm_config::meta_properties;
 const PORT: u16 = 29404;
 /// An engine's DNS server knows its containers at once. It forwards other names, which takes seconds without a network.
 const LOOKUP: Duration = Duration::from_secs(1);
+/// Lifetime of a stale ARP entry. A bridge may change its MAC address as containers attach, and its DNS server is then
+/// unreachable for the earlier ones.
+const DNS_OUTAGE: Duration = Duration::from_mins(1);
 /// A neighbour looks up its ZooKeeper before it answers.
 const ANSWER: Duration = Duration::from_secs(3);
 const CARD_BYTES_MAX: u64 = 16 << 10;
@@ -41,9 +44,30 @@ pub(crate) fn locate(zookeeper: &ZooKeeper) -> ZooKeeper {
     ZooKeeper { addresses: found.iter().map(SocketAddr::to_string).collect(), ..zookeeper.clone() }
 }
 
+/// Looks the names up. While all lookups time out and the DNS server does not respond, that proves no name absent.
+fn look_up(hosts: &[String], has_dns: &dyn Fn() -> bool) -> Vec<(String, Vec<SocketAddr>)> {
+    static START: OnceLock<Instant> = OnceLock::new();
+    static NOTICE: Once = Once::new();
+    let start = START.get_or_init(Instant::now);
+    let attempt = || at_once(hosts.to_vec(), LOOKUP, |host| (host.clone(), resolve((host, PORT))));
+    loop {
+        let found = attempt();
+        if !found.is_empty() || hosts.is_empty() || start.elapsed() >= DNS_OUTAGE {
+            return found;
+        }
+        if has_dns() {
+            // The outage may have ended just now.
+            return attempt();
+        }
+        NOTICE.call_once(|| {
+            drop(writeln!(io::stderr(), "klamm: waiting for the DNS server, to look for other brokers"))
+        });
+    }
+}
+
 /// Returns the names that belong to other containers, each with its card if it shows one.
-pub(crate) fn ask(hosts: &[String]) -> Vec<(String, Option<Card>)> {
-    let mut found = at_once(hosts.to_vec(), LOOKUP, |host| (host.clone(), resolve((host, PORT))));
+pub(crate) fn ask(hosts: &[String], has_dns: &dyn Fn() -> bool) -> Vec<(String, Option<Card>)> {
+    let mut found = look_up(hosts, has_dns);
     let is_own = |address: &SocketAddr| TcpListener::bind((address.ip(), 0)).is_ok();
     found.retain(|(_, addresses)| !addresses.is_empty() && !addresses.iter().any(is_own));
     found.sort();

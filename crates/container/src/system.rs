@@ -54,7 +54,7 @@ impl Host for System {
     }
 
     fn ask_neighbours(&self, hosts: &[String]) -> Vec<(String, Option<Card>)> {
-        cards::ask(hosts)
+        cards::ask(hosts, &|| !self.network_names().is_empty())
     }
 
     fn show(&self, card: Option<&Card>) {

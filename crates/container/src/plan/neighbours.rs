@@ -18,8 +18,8 @@ use klamm_config::listener::parse_host_port;
 const START_TOGETHER: Duration = Duration::from_secs(3);
 /// Longer than a founder takes from its decision to its card.
 const SILENCE: Duration = Duration::from_secs(10);
-/// Time for which a broker that is known to be one of several waits for the others.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Time for which a broker that is known to be one of several waits for the others. They may lack DNS for a minute.
+const PATIENCE: Duration = Duration::from_secs(75);
 /// Words that precede the number in the name of a broker's container.
 const STEMS: [&str; 2] = ["kafka", "broker"];
 
