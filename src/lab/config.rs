@@ -53,6 +53,9 @@ pub(super) fn of_node(plan: &Plan, node_id: NodeId) -> Result<BrokerConfig, Stri
             return Err(format!("{key} is set by the lab: remove it"));
         }
     }
+    if plan.config.get("broker.id").is_some_and(|given| *given != id) {
+        return Err("broker.id is set by the lab: remove it".to_owned());
+    }
     values.extend(plan.config.clone());
     BrokerConfig::from_static(values).map_err(|error| error.to_string())
 }
