@@ -93,9 +93,7 @@ public class KlammBroker implements EmbeddedKafkaBroker {
             throw new IllegalArgumentException("there are more ports than brokers: " + Arrays.toString(ports) + " for " + count);
         }
         try {
-            for (int index = 0; index < count; index++) {
-                brokers.add(builder(index).start());
-            }
+            startAll();
             if (!topics.isEmpty()) {
                 addTopics(topics.toArray(String[]::new));
             }
@@ -111,6 +109,33 @@ public class KlammBroker implements EmbeddedKafkaBroker {
             published.put(property, getBrokersAsString());
         }
         published.forEach(System::setProperty);
+    }
+
+    private void startAll() {
+        try {
+            for (int index = 0; index < count; index++) {
+                brokers.add(builder(index).start());
+            }
+        } catch (IllegalStateException error) {
+            String message = String.valueOf(error.getMessage());
+            if (message.contains("contradicts listeners") && ports.length > 0) {
+                System.err.println("klamm warning: the ports " + Arrays.toString(ports) + " contradict listeners, which take precedence");
+                ports = new int[0];
+            } else if (message.contains("already in use") && mayUseFreePorts() && useFreePorts()) {
+                System.err.println("klamm warning: a fixed port is in use, by another process or another embedded broker, so this one gets "
+                    + "a free port: take the address from ${" + SPRING_EMBEDDED_KAFKA_BROKERS + "}, or use @DirtiesContext");
+            } else {
+                throw error;
+            }
+            brokers.forEach(Klamm::close);
+            brokers.clear();
+            startAll();
+        }
+    }
+
+    /** Returns true if a fixed port that is in use is no error. Spring caches contexts, so a suite may name it for several brokers. */
+    protected boolean mayUseFreePorts() {
+        return config.containsKey("listeners");
     }
 
     /** Returns the keys that hold unless the test sets them. */
@@ -143,11 +168,14 @@ public class KlammBroker implements EmbeddedKafkaBroker {
         return index < ports.length ? ports[index] : 0;
     }
 
-    /** Replaces the fixed ports with free ones. */
-    protected final void useFreePorts() {
+    /** Replaces the fixed ports with free ones. Returns false if there were none. */
+    private boolean useFreePorts() {
+        Object before = config.get("listeners");
+        boolean hadPorts = Arrays.stream(ports).anyMatch(port -> port != 0);
         ports = new int[0];
         config.computeIfPresent("listeners", (key, listeners) -> listeners.toString().replaceAll(":\\d+\\s*(,|$)", ":0$1"));
         config.remove("advertised.listeners");
+        return hadPorts || before != null && !before.toString().equals(config.get("listeners"));
     }
 
     /** Returns the number of brokers. */

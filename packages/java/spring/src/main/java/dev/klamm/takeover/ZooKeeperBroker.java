@@ -37,6 +37,12 @@ public class ZooKeeperBroker extends SpringBroker {
         return defaults;
     }
 
+    /** Returns false: Spring's class fails too, and the addresses are known before the start. */
+    @Override
+    protected boolean mayUseFreePorts() {
+        return false;
+    }
+
     @Override
     protected Klamm.Builder builder(int index) {
         if (data == null) {

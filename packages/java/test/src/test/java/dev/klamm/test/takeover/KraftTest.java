@@ -72,6 +72,20 @@ class KraftTest {
     }
 
     @Test
+    void klammsOwnBrokerSurvivesAListenerInUseAndPortsThatContradictIt() throws Exception {
+        try (var taken = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
+            var broker = new dev.klamm.spring.KlammBroker(1, 1);
+            broker.brokerProperty("listeners", "PLAINTEXT://127.0.0.1:" + taken.getLocalPort()).kafkaPorts(1);
+            broker.afterPropertiesSet();
+            try {
+                assertNotEquals(taken.getLocalPort(), nodes(broker).get(0).port());
+            } finally {
+                broker.destroy();
+            }
+        }
+    }
+
+    @Test
     void aPortInUseIsNoErrorAsSpringIgnoresPorts() throws Exception {
         try (var taken = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
             var broker = new EmbeddedKafkaKraftBroker(1, 1).kafkaPorts(taken.getLocalPort());
