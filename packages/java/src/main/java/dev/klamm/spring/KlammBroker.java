@@ -112,15 +112,23 @@ public class KlammBroker implements EmbeddedKafkaBroker {
     }
 
     private void startAll() {
+        if (count > 1 && Arrays.stream(ports).allMatch(port -> port == 0) && mayUseFreePorts() && useFreePorts()) {
+            System.err.println("klamm warning: " + count + " brokers cannot share the port of listeners, so they get free ports: set ports");
+        }
         try {
             for (int index = 0; index < count; index++) {
                 brokers.add(builder(index).start());
             }
         } catch (IllegalStateException error) {
             String message = String.valueOf(error.getMessage());
-            if (message.contains("contradicts listeners") && ports.length > 0) {
-                System.err.println("klamm warning: the ports " + Arrays.toString(ports) + " contradict listeners, which take precedence");
-                ports = new int[0];
+            if (message.contains("contradicts listeners") && ports.length > 0 && config.containsKey("listeners")) {
+                System.err.println("klamm warning: the ports " + Arrays.toString(ports) + " contradict listeners, so only "
+                    + (prefersListeners() ? "listeners" : "the ports") + " apply");
+                if (prefersListeners()) {
+                    ports = new int[0];
+                } else {
+                    config.keySet().removeAll(List.of("listeners", "advertised.listeners"));
+                }
             } else if (message.contains("already in use") && mayUseFreePorts() && useFreePorts()) {
                 System.err.println("klamm warning: a fixed port is in use, by another process or another embedded broker, so this one gets "
                     + "a free port: take the address from ${" + SPRING_EMBEDDED_KAFKA_BROKERS + "}, or use @DirtiesContext");
@@ -131,6 +139,11 @@ public class KlammBroker implements EmbeddedKafkaBroker {
             brokers.clear();
             startAll();
         }
+    }
+
+    /** Returns true if {@code listeners} take precedence over ports that contradict them. */
+    protected boolean prefersListeners() {
+        return false;
     }
 
     /** Returns true if a fixed port that is in use is no error. Spring caches contexts, so a suite may name it for several brokers. */
@@ -174,8 +187,11 @@ public class KlammBroker implements EmbeddedKafkaBroker {
         boolean hadPorts = Arrays.stream(ports).anyMatch(port -> port != 0);
         ports = new int[0];
         config.computeIfPresent("listeners", (key, listeners) -> listeners.toString().replaceAll(":\\d+\\s*(,|$)", ":0$1"));
-        config.remove("advertised.listeners");
-        return hadPorts || before != null && !before.toString().equals(config.get("listeners"));
+        hadPorts |= before != null && !before.toString().equals(config.get("listeners"));
+        if (hadPorts) {
+            config.remove("advertised.listeners");
+        }
+        return hadPorts;
     }
 
     /** Returns the number of brokers. */

@@ -33,4 +33,9 @@ public abstract class SpringBroker extends KlammBroker {
         }
         return super.addTopicsWithResults(topicsToAdd);
     }
+
+    @Override
+    protected final boolean prefersListeners() {
+        return true;
+    }
 }

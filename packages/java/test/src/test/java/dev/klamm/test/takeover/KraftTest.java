@@ -72,13 +72,31 @@ class KraftTest {
     }
 
     @Test
-    void klammsOwnBrokerSurvivesAListenerInUseAndPortsThatContradictIt() throws Exception {
+    void klammsOwnBrokerSurvivesAListenerInUse() throws Exception {
         try (var taken = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
             var broker = new dev.klamm.spring.KlammBroker(1, 1);
-            broker.brokerProperty("listeners", "PLAINTEXT://127.0.0.1:" + taken.getLocalPort()).kafkaPorts(1);
+            broker.brokerProperty("listeners", "PLAINTEXT://127.0.0.1:" + taken.getLocalPort());
             broker.afterPropertiesSet();
             try {
                 assertNotEquals(taken.getLocalPort(), nodes(broker).get(0).port());
+            } finally {
+                broker.destroy();
+            }
+        }
+    }
+
+    @Test
+    void portsThatContradictListenersWinOnlyInKlammsOwnBroker() throws Exception {
+        int port;
+        try (var free = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
+            port = free.getLocalPort();
+        }
+        var own = new dev.klamm.spring.KlammBroker(1, 1).brokerProperty("listeners", "PLAINTEXT://127.0.0.1:1").kafkaPorts(port);
+        var springs = new EmbeddedKafkaKraftBroker(1, 1).brokerProperty("listeners", "PLAINTEXT://127.0.0.1:" + port).kafkaPorts(1);
+        for (EmbeddedKafkaBroker broker : List.of(own, springs)) {
+            broker.afterPropertiesSet();
+            try {
+                assertEquals(port, nodes(broker).get(0).port());
             } finally {
                 broker.destroy();
             }
