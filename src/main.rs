@@ -103,7 +103,7 @@ fn run_command(invocation: Invocation) -> Result<(), Box<dyn Error>> {
             }
             let is_of_helper = environment.is_of_test_helper()?;
             if is_of_helper {
-                // A test may handle Ctrl-C and go on, and not every language can start a process in another group.
+                // A test may handle Ctrl-C and continue, and not every language can start a process in another group.
                 klamm_base::platform::leave_process_group();
                 for warning in settings.warnings_for_test() {
                     output::stdout().say(&format!("klamm warning: {warning}"));
