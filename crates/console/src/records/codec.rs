@@ -1,5 +1,6 @@
 //! Decodes keys and values: with their schema, or as the user has chosen.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -149,7 +150,9 @@ impl Codec {
 
     /// Names whose meaning depends on the schema version, in the values so far.
     pub(crate) fn differing(&self) -> Vec<String> {
-        self.history.iter().flat_map(History::differing).chain(self.envelopes[1].differing()).collect()
+        let evolutions = self.history.iter().flat_map(History::evolutions);
+        let names = evolutions.flat_map(|evolution| evolution.differing.iter().chain(&evolution.former));
+        Vec::from_iter(names.cloned().chain(self.envelopes[1].differing()).collect::<BTreeSet<_>>())
     }
 
     pub(crate) async fn read(&mut self, record: RecordView) -> Read {

@@ -232,6 +232,7 @@ async fn old_records_are_filtered_with_new_names_and_defaults() {
             Codec::new("t", Some(Arc::clone(&client)), Default::default()).resolving(Some(client));
         let read = codec.read(record(b"", value, &[])).await;
         check(&read, "field", "lines.a=7; lines.c=7; lines.fee=0", "lines.c=0; lines.fee=null");
+        assert!(codec.differing().contains(&"a".to_owned()), "newer records lack the former name");
         assert_eq!(row(read).value.shown().text, r#"{"lines":[{"a":7}]}"#);
     }
 }

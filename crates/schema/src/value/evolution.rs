@@ -44,6 +44,8 @@ pub struct Evolution {
     pub differing: BTreeSet<String>,
     /// Fields that these records lack, and whose default has changed since they were added.
     pub guessed: BTreeSet<String>,
+    /// Names of fields in these records that newer ones have under another name.
+    pub former: BTreeSet<String>,
     change: Option<Change>,
 }
 
@@ -69,7 +71,7 @@ impl Evolution {
             (shape, change) = Resolver::default().resolve(old, new);
             newest.unresolved.append(&mut newest.converted);
         }
-        Self { shape, differing: newest.unresolved, guessed: newest.guessed, change }
+        Self { shape, differing: newest.unresolved, guessed: newest.guessed, former: newest.former, change }
     }
 
     /// `None` if the record stays as it is.
@@ -88,6 +90,7 @@ struct Resolver {
     converted: BTreeSet<String>,
     unresolved: BTreeSet<String>,
     guessed: BTreeSet<String>,
+    former: BTreeSet<String>,
 }
 
 /// True for an Avro union of several types.
@@ -231,6 +234,7 @@ impl Resolver {
             self.converted.extend([old.name.clone(), new.name.clone()]);
         }
         self.unresolved.extend(renamed);
+        self.former.extend((old.name != new.name).then(|| old.name.clone()));
         if symbols.is_empty() {
             return change;
         }
