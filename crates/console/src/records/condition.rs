@@ -178,8 +178,9 @@ impl Comparison {
         }
         self.best = self.best.max(Some(verdict));
         if verdict == Verdict::Absent {
-            // Protobuf leaves out a field that is not set.
-            return value.has_schema
+            // Protobuf leaves out a field that is not set, and a Connect envelope one that was removed.
+            let [payload, ..] = value.texts;
+            return (value.has_schema || payload.is_some())
                 && self.operator == Operator::Equal
                 && self.text == "null"
                 && !self.is_quoted;

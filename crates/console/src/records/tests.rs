@@ -251,7 +251,7 @@ async fn an_older_envelope_matches_with_the_defaults_of_the_newest() {
     check(
         &codec.read(record(b"", old.as_bytes(), &[])).await,
         "field",
-        "qty=1; note=null; note != x",
+        "qty=1; note=null; note != x; removed=null",
         "qty=2; qty != 1",
     );
 }
