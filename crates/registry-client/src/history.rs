@@ -375,6 +375,37 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_removed_field_has_its_default_only_in_records_from_before_it() {
+        let mock = Mock::start().await;
+        for fields in [
+            json!([]),
+            json!([{"name": "c", "type": "int", "default": 9}]),
+            json!([{"name": "d", "type": "null", "default": null}]),
+        ] {
+            let schema = json!({"type": "record", "name": "A", "fields": fields});
+            mock.register("t-value", &json!({"schema": schema.to_string()}));
+        }
+        let client = mock.client(&[]).await;
+        let source = Source { topic: "t", part: Part::Value, strategy: Strategy::TopicName, header: None };
+        let mut decoder = Decoder::new(Arc::clone(&client), false);
+        for (reading, expected) in
+            [(Reading::AsNewest, json!([9, 1, null])), (Reading::AsWritten, json!([null, 1, null, "c"]))]
+        {
+            let (mut history, mut found) = (History::new(Arc::clone(&client), "t", reading), Vec::new());
+            for (id, payload) in [(1, &[][..]), (2, &[2]), (3, &[])] {
+                let bytes = SchemaId::Id(id).prefix(payload);
+                let (decoded, writer) =
+                    decoder.decode_as(source, &bytes, Notation::Plain).await.expect("a record");
+                let evolution = history.evolution(decoded.id, &writer).await.expect("a registry");
+                let json = evolution.apply(&decoded.json).expect("JSON").unwrap_or(decoded.json);
+                found.push(serde_json::from_str::<Value>(&json).expect("JSON")["c"].take());
+            }
+            found.extend(history.differing().into_iter().map(Value::String));
+            assert_eq!(Value::Array(found), expected);
+        }
+    }
+
+    #[tokio::test]
     async fn a_topic_with_a_subject_needs_no_other_request() {
         let mock = Mock::start().await;
         mock.register("t-value", &json!({"schema": r#""int""#}));
@@ -436,7 +467,7 @@ mod tests {
                 &[2],
                 json!([plain, defaulted]),
             ),
-            (vec![a.clone(), grown.clone(), record("A", &[&m])], &[2], json!([plain, {"m": 1}, "c"])),
+            (vec![a.clone(), grown.clone(), record("A", &[&m])], &[2], json!([plain, {"m": 1, "c": 9}])),
             (vec![grown.clone(), a.clone()], &[2, 18], json!([defaulted, defaulted])),
             (
                 vec![

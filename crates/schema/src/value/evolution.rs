@@ -42,7 +42,7 @@ pub struct Evolution {
     pub shape: Shape,
     /// Fields and enum constants that mean something else in these records than in newer ones, even after the conversion.
     pub differing: BTreeSet<String>,
-    /// Fields that these records lack, and whose default has changed since they were added.
+    /// Fields that these records lack, and whose default has changed since they were added or is not filled in.
     pub guessed: BTreeSet<String>,
     /// Names of fields in these records that newer ones have under another name.
     pub former: BTreeSet<String>,
@@ -70,6 +70,7 @@ impl Evolution {
         if reading == Reading::AsWritten {
             (shape, change) = Resolver::default().resolve(old, new);
             newest.unresolved.append(&mut newest.converted);
+            newest.guessed.append(&mut newest.restored);
         }
         Self { shape, differing: newest.unresolved, guessed: newest.guessed, former: newest.former, change }
     }
@@ -88,6 +89,8 @@ struct Resolver {
     /// The enclosing fields, each with the name of its record type.
     path: Vec<(Option<String>, String)>,
     converted: BTreeSet<String>,
+    /// Removed fields that got their default. Newer records lack them too, which is no disagreement.
+    restored: BTreeSet<String>,
     unresolved: BTreeSet<String>,
     guessed: BTreeSet<String>,
     former: BTreeSet<String>,
@@ -175,7 +178,8 @@ impl Resolver {
                 && let Some(Ok(default)) =
                     field.default.as_ref().map(|json| Json::parse(json, Dialect::Standard))
             {
-                self.converted.extend((default != Json::Null).then(|| field.name.clone()));
+                let filled = if field.is_removed { &mut self.restored } else { &mut self.converted };
+                filled.extend((default != Json::Null).then(|| field.name.clone()));
                 defaults.push((field.name.clone(), default));
             }
         }
@@ -189,8 +193,8 @@ impl Resolver {
                     self.give_up();
                 }
                 record.fields.extend(kept.map(|field| Field {
-                    default: None,
-                    has_other_default: differs(field, "null"),
+                    default: field.default.clone().filter(|_| field.number.is_none()),
+                    is_removed: true,
                     ..field.clone()
                 }));
                 (kept.map(|field| field.name.clone()), None)

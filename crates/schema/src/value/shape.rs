@@ -63,6 +63,8 @@ pub struct Field {
     pub default: Option<String>,
     /// True if an earlier version had another default, which was the one for records from before the field.
     pub has_other_default: bool,
+    /// True if only earlier versions have it.
+    pub is_removed: bool,
     /// True if it excludes an earlier field, as in a oneof.
     pub is_alternative: bool,
 }
@@ -135,6 +137,15 @@ impl Shape {
     /// Empty unless it is a record.
     pub fn fields(&self) -> &[Field] {
         if let Self::Record(record) = self.non_null() { &record.fields } else { &[] }
+    }
+
+    /// True if a record at any depth has a field of this name.
+    pub fn declares(&self, name: &str) -> bool {
+        if let Self::Array(item) | Self::Map(item) = self.non_null() {
+            return item.declares(name);
+        }
+        let is_named = |field: &Field| field.name == name || field.json_name.as_deref() == Some(name);
+        self.fields().iter().any(|field| is_named(field) || field.shape.declares(name))
     }
 
     /// The shape that covers the values of this one and of a newer one.
