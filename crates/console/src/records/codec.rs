@@ -155,6 +155,12 @@ impl Codec {
         Vec::from_iter(names.cloned().chain(self.envelopes[1].differing()).collect::<BTreeSet<_>>())
     }
 
+    /// True if a schema of the values so far has a field of this name.
+    pub(crate) fn declares(&self, name: &str) -> bool {
+        let registered = self.history.iter().flat_map(History::evolutions).map(|evolution| &evolution.shape);
+        registered.chain(self.envelopes[1].shape()).any(|shape| shape.declares(name))
+    }
+
     pub(crate) async fn read(&mut self, record: RecordView) -> Read {
         let (read, mut found) = (Read { record, key: None, value: None }, [None, None]);
         for (side, part) in PARTS.into_iter().enumerate() {

@@ -66,6 +66,8 @@ pub(super) struct Comparison {
     hint: Option<Regex>,
     /// The greatest verdict on any record so far.
     best: Option<Verdict>,
+    /// True if a record has matched null because it lacks the field.
+    has_matched_absence: bool,
 }
 
 impl Condition {
@@ -78,21 +80,11 @@ impl Condition {
         }
     }
 
-    /// True if a path has this field.
-    pub(super) fn names(&self, field: &str) -> bool {
+    pub(super) fn comparisons(&self) -> Vec<&Comparison> {
         match self {
-            Self::Any(parts) | Self::All(parts) => parts.iter().any(|part| part.names(field)),
-            Self::Not(inner) => inner.names(field),
-            Self::Compare(comparison) => comparison.path.iter().any(|name| name == field),
-        }
-    }
-
-    /// Names the comparisons that, judging by the records so far, are not what the user meant.
-    pub(super) fn doubts(&self) -> Vec<String> {
-        match self {
-            Self::Any(parts) | Self::All(parts) => parts.iter().flat_map(Self::doubts).collect(),
-            Self::Not(inner) => inner.doubts(),
-            Self::Compare(comparison) => comparison.doubt().into_iter().collect(),
+            Self::Any(parts) | Self::All(parts) => parts.iter().flat_map(Self::comparisons).collect(),
+            Self::Not(inner) => inner.comparisons(),
+            Self::Compare(comparison) => vec![comparison],
         }
     }
 }
@@ -129,17 +121,48 @@ impl Comparison {
         // Numbers and times have many spellings, and so has a string with an escape.
         let has_hint = operator == Operator::Equal && number.is_none() && time.is_none() && text != "null";
         let hint = has_hint.then(|| Regex::new(&format!(r"{}|\\", regex::escape(&text))).ok()).flatten();
-        Self { path, operator, text, is_quoted, is_verbatim: false, number, time, hint, best: None }
+        Self {
+            path,
+            operator,
+            text,
+            is_quoted,
+            is_verbatim: false,
+            number,
+            time,
+            hint,
+            best: None,
+            has_matched_absence: false,
+        }
     }
 
     pub(super) fn verbatim(path: Vec<String>, text: &str) -> Self {
         Self { is_verbatim: true, ..Self::new(path, Operator::Equal, text.to_owned(), true) }
     }
 
-    fn doubt(&self) -> Option<String> {
+    /// True if the path has this field.
+    pub(super) fn names(&self, field: &str) -> bool {
+        self.path.iter().any(|name| name == field)
+    }
+
+    /// Says that records have matched null, but neither they nor their schemas have the field.
+    pub(super) fn unknown_null(&self, is_declared: impl Fn(&str) -> bool) -> Option<String> {
+        let is_unknown = self.has_matched_absence
+            && self.best == Some(Verdict::Absent)
+            && !self.path.last().is_some_and(|name| is_declared(name));
+        is_unknown.then(|| {
+            format!(
+                "The field {:?} is null in every searched record, as none of their schemas has it. It is misspelled, or only in other records.",
+                self.path.join(".")
+            )
+        })
+    }
+
+    /// Says why, judging by the records so far, this is not what the user meant.
+    pub(super) fn doubt(&self) -> Option<String> {
         let (name, text) =
             (if self.path.is_empty() { "$".to_owned() } else { self.path.join(".") }, &self.text);
         match self.best? {
+            Verdict::Absent if self.has_matched_absence => None,
             Verdict::Absent => {
                 Some(format!("No searched record has the field {name:?}. Check its path and its case."))
             }
@@ -180,10 +203,12 @@ impl Comparison {
         if verdict == Verdict::Absent {
             // Protobuf leaves out a field that is not set, and a Connect envelope one that was removed.
             let [payload, ..] = value.texts;
-            return (value.has_schema || payload.is_some())
+            let matches = (value.has_schema || payload.is_some())
                 && self.operator == Operator::Equal
                 && self.text == "null"
                 && !self.is_quoted;
+            self.has_matched_absence |= matches;
+            return matches;
         }
         (verdict == Verdict::True) != (self.operator == Operator::Unequal)
     }

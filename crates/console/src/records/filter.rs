@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use regex::bytes::{Regex, RegexBuilder};
 
-use super::codec::{Content, Read};
-use super::condition::{Condition, Notations};
+use super::codec::{Codec, Content, Read};
+use super::condition::{Comparison, Condition, Notations};
 use super::encoding::{Encoding, PARTS};
 use super::grammar;
 use crate::error::{Error, Result};
@@ -171,17 +171,22 @@ impl Filter {
         Self { text: None, key, header: None, field: None, times: TimestampMs::MIN..TimestampMs::MAX }
     }
 
-    /// Why the field filter may not say what the user meant, judging by the records so far and by the fields that
-    /// differ between their schemas.
-    pub(crate) fn doubts(&self, differing: &[String]) -> Vec<String> {
-        self.field.iter().flat_map(Condition::doubts).chain(self.version_doubts(differing)).collect()
+    fn comparisons(&self) -> impl Iterator<Item = &Comparison> {
+        self.field.iter().flat_map(Condition::comparisons)
     }
 
-    pub(crate) fn version_doubts(&self, differing: &[String]) -> Vec<String> {
+    /// Why the field filter may not say what the user meant, judging by the records so far and by their schemas.
+    pub(crate) fn doubts(&self, codec: &Codec) -> Vec<String> {
+        self.comparisons().filter_map(Comparison::doubt).chain(self.schema_doubts(codec)).collect()
+    }
+
+    /// The doubts by which the result may be wrong.
+    pub(crate) fn schema_doubts(&self, codec: &Codec) -> Vec<String> {
         let named =
-            differing.iter().filter(|name| self.field.as_ref().is_some_and(|field| field.names(name)));
+            codec.differing().into_iter().filter(|name| self.comparisons().any(|one| one.names(name)));
         named
             .map(|name| format!("\"{name}\" differs between schema versions: check older records."))
+            .chain(self.comparisons().filter_map(|one| one.unknown_null(|name| codec.declares(name))))
             .collect()
     }
 

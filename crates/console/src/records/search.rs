@@ -207,12 +207,11 @@ impl Scanner {
     }
 
     pub(crate) fn doubts(&self) -> Vec<String> {
-        self.filter.doubts(&self.codec.differing())
+        self.filter.doubts(&self.codec)
     }
 
-    /// The doubts by which the result may be incomplete.
-    pub(crate) fn version_doubts(&self) -> Vec<String> {
-        self.filter.version_doubts(&self.codec.differing())
+    pub(crate) fn schema_doubts(&self) -> Vec<String> {
+        self.filter.schema_doubts(&self.codec)
     }
 
     /// Waits as long as a quota has asked for.

@@ -107,11 +107,12 @@ fn a_filter_that_is_not_understood_is_refused_or_questioned() {
         [("nme=x", 1), ("n > x", 1), ("name=J*", 1), ("name=x", 0), ("n=null", 0), ("not=false", 0)]
     {
         let mut filter = filter("field", text).unwrap();
-        assert_eq!((filter.accepts(&read(b"", ORDER)), filter.doubts(&[]).len()), (false, doubts), "{text}");
+        assert_eq!(
+            (filter.accepts(&read(b"", ORDER)), filter.doubts(&Codec::default()).len()),
+            (false, doubts),
+            "{text}"
+        );
     }
-    let differing = ["fee", "tax"].map(str::to_owned);
-    let doubts = filter("field", "n=1 or not lines.fee=0").unwrap().doubts(&differing);
-    assert_eq!(doubts, [r#""fee" differs between schema versions: check older records."#]);
 }
 
 #[test]
@@ -232,7 +233,8 @@ async fn old_records_are_filtered_with_new_names_and_defaults() {
             Codec::new("t", Some(Arc::clone(&client)), Default::default()).resolving(Some(client));
         let read = codec.read(record(b"", value, &[])).await;
         check(&read, "field", "lines.a=7; lines.c=7; lines.fee=0", "lines.c=0; lines.fee=null");
-        assert!(codec.differing().contains(&"a".to_owned()), "newer records lack the former name");
+        let doubts = filter("field", "n=1 or not lines.a=0").unwrap().schema_doubts(&codec);
+        assert_eq!(doubts, [r#""a" differs between schema versions: check older records."#]);
         assert_eq!(row(read).value.shown().text, r#"{"lines":[{"a":7}]}"#);
     }
 }
@@ -254,6 +256,18 @@ async fn an_older_envelope_matches_with_the_defaults_of_the_newest() {
         "qty=1; note=null; note != x; removed=null",
         "qty=2; qty != 1",
     );
+}
+
+#[tokio::test]
+async fn a_filter_for_null_is_questioned_only_if_no_schema_has_the_field() {
+    let (_mock, client) = registry("PROTOBUF", &["message M { optional int32 staff_id = 1; }"]).await;
+    let mut codec = Codec::new("t", Some(Arc::clone(&client)), Default::default()).resolving(Some(client));
+    let read = codec.read(record(b"", b"\0\0\0\0\x01\0", &[])).await;
+    for (text, doubts) in [("staff_id = null", 0), ("staffId = null", 0), ("stafid = null", 1)] {
+        let mut filter = filter("field", text).unwrap();
+        assert!(filter.accepts(&read), "{text}");
+        assert_eq!([filter.doubts(&codec).len(), filter.schema_doubts(&codec).len()], [doubts; 2], "{text}");
+    }
 }
 
 #[tokio::test]

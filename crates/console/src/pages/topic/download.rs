@@ -79,9 +79,9 @@ async fn next_lines(visit: Arc<Visit>, (mut scanner, mut ranges): State) -> Resu
                 undecoded_text(scanner.undecoded)
             )));
         }
-        if let Some(doubt) = scanner.version_doubts().first() {
+        if let Some(doubt) = scanner.schema_doubts().first() {
             return Err(Error::invalid(format!(
-                "Matches may be missing: {doubt} Download without field to get all."
+                "The result may be wrong: {doubt} Download without field to get all."
             )));
         }
         return Ok(None);
