@@ -128,6 +128,7 @@ pub(crate) struct Contents {
     keys: ByWriter<Option<Shape>>,
     /// Of keys and of values.
     envelopes: [Envelopes; 2],
+    has_other_objects: [bool; 2],
 }
 
 fn widen(known: &mut Option<Shape>, shape: Option<Shape>) {
@@ -142,6 +143,7 @@ impl Contents {
                 .map(|client| (Decoder::guessing(Arc::clone(&client)), History::new(client, topic, reading))),
             keys: ByWriter::default(),
             envelopes: Default::default(),
+            has_other_objects: [false; 2],
         }
     }
 
@@ -160,6 +162,8 @@ impl Contents {
             value: value.unwrap_or_default(),
             differing,
             members: Vec::new(),
+            is_partly_enveloped: [0, 1]
+                .map(|side| self.has_other_objects[side] && self.envelopes[side].shape().is_some()),
         }
     }
 
@@ -171,7 +175,10 @@ impl Contents {
 
     /// Text may carry its own schema.
     fn text<'a>(&mut self, side: usize, text: &'a str) -> Content<'a> {
-        let Some(envelope) = Envelope::split(text) else { return Content::Text(text) };
+        let Some(envelope) = Envelope::split(text) else {
+            self.has_other_objects[side] |= text.trim_start().starts_with('{');
+            return Content::Text(text);
+        };
         match self.envelopes[side].read(&envelope) {
             Ok((plain, None)) => Content::Decoded(plain),
             Ok((written, Some(resolved))) => Content::Evolved { written, resolved },
@@ -215,6 +222,7 @@ impl Contents {
             Source { topic: &self.topic, part, strategy: Strategy::TopicName, header: header.as_deref() };
         Ok(Some(match (decoder.decode_as(source, bytes, Notation::Plain).await, text) {
             (Ok((decoded, writer)), _) => {
+                self.has_other_objects[side] = true;
                 if part == Part::Key {
                     if self.keys.position(decoded.id, &writer).is_none() {
                         self.keys.push(decoded.id, &writer, writer.schema.shape(writer.name()));

@@ -28,6 +28,8 @@ pub(crate) struct Shapes {
     pub members: Vec<String>,
     /// Fields and enum constants whose meaning depends on the schema version.
     pub differing: BTreeSet<String>,
+    /// For keys and for values, true if some are Connect envelopes and others are objects without one.
+    pub is_partly_enveloped: [bool; 2],
 }
 
 /// A topic's table.
@@ -61,12 +63,8 @@ fn is_reserved(name: &str) -> bool {
 impl Topic {
     /// The path of the record that has the fields, and those.
     fn fields(&self) -> (&'static str, &[Field]) {
-        match (&self.shapes.value, self.shapes.value.fields()) {
-            (Shape::Record(record), [_, payload]) if record.name.as_deref() == Some(Envelope::NAME) => {
-                ("$.payload", payload.shape.fields())
-            }
-            (_, fields) => ("$", fields),
-        }
+        let value = &self.shapes.value;
+        Envelope::payload_in(value).map_or(("$", value.fields()), |payload| ("$.payload", payload.fields()))
     }
 
     /// Chooses the fields that the lowercase statement may mean. SQLite could not tell two apart by their case.
@@ -110,7 +108,11 @@ impl Topic {
             self.shapes.differing.iter().filter(|name| {
                 self.source.columns.contains(&Column::Value) && words.contains(&comparable(name))
             });
-        named.map(|name| format!("'{name}' differs between schema versions: {advice}")).collect()
+        let has_columns = self.named.as_ref().is_some_and(|named| !named.is_empty());
+        let bare = (has_columns && self.shapes.is_partly_enveloped[1]).then(|| {
+            "fields as columns are NULL in the values that are no Connect envelopes: value->>'NAME' reads those".to_owned()
+        });
+        named.map(|name| format!("'{name}' differs between schema versions: {advice}")).chain(bare).collect()
     }
 
     /// A sentence for a user who has named an unknown column.

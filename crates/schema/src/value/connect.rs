@@ -140,15 +140,20 @@ impl<'a> Envelope<'a> {
     pub const NAME: &'static str = "Connect envelope";
 
     pub fn split(text: &'a str) -> Option<Self> {
-        let members = text.trim_start().strip_prefix('{')?.trim_start();
-        let parsed = members.starts_with("\"schema\"").then(|| serde_json::from_str::<Self>(text).ok())?;
+        Self::of(text.as_bytes())
+    }
+
+    /// Looks only at the start of other records.
+    pub fn of(bytes: &'a [u8]) -> Option<Self> {
+        let members = bytes.trim_ascii_start().strip_prefix(b"{")?.trim_ascii_start();
+        let parsed =
+            members.starts_with(br#""schema""#).then(|| serde_json::from_slice::<Self>(bytes).ok())?;
         parsed.filter(|envelope| envelope.schema().starts_with('{'))
     }
 
-    /// Like [`Self::split`]. It does not validate the UTF-8 of other records.
-    pub fn of(bytes: &'a [u8]) -> Option<Self> {
-        let members = bytes.trim_ascii_start().strip_prefix(b"{")?.trim_ascii_start();
-        members.starts_with(br#""schema""#).then(|| Self::split(str::from_utf8(bytes).ok()?))?
+    /// The type of the payload, if the shape is that of envelopes.
+    pub fn payload_in(shape: &Shape) -> Option<&Shape> {
+        shape.fields().last().filter(|_| shape.name() == Some(Self::NAME)).map(|payload| &payload.shape)
     }
 
     /// Envelopes with the same text have the same shape.

@@ -38,7 +38,7 @@ fn paths(shape: &Shape) -> Vec<(Path, Option<&str>)> {
 }
 
 fn payload_name(envelope: &Shape) -> Option<&str> {
-    envelope.fields().last()?.shape.name()
+    Envelope::payload_in(envelope)?.name()
 }
 
 impl Envelopes {
@@ -52,10 +52,10 @@ impl Envelopes {
     /// # Errors
     /// The payload does not match its schema.
     pub fn read(&mut self, envelope: &Envelope<'_>) -> Result<(String, Option<String>), String> {
-        if !self.known.contains_key(envelope.schema()) {
+        let Some((shape, evolution)) = self.known.get(envelope.schema()) else {
             self.learn(envelope);
-        }
-        let (shape, evolution) = &self.known[envelope.schema()];
+            return self.read(envelope);
+        };
         let plain = envelope.convert(shape, to_plain).map_err(|error| error.to_string())?;
         let resolved = evolution.as_ref().map(|evolution| evolution.apply(&plain)).transpose()?.flatten();
         Ok((plain, resolved))

@@ -119,8 +119,8 @@ impl<'a> Rewriter<'a, '_> {
         }
     }
 
-    /// Refuses a column of a compound `SELECT` that has numbers, and texts that look like numbers.
-    pub(super) fn check_compound(&self, position: usize, terms: &[&Term<'_>]) -> Result<()> {
+    /// True if some terms are numbers, and others are texts that look like numbers.
+    pub(super) fn are_mixed(&self, terms: &[&Term<'_>]) -> bool {
         let is_number = |term: &&Term<'_>| matches!(self.class(term), Some(Class::Number | Class::Decimal));
         let has_digits = |term: &&Term<'_>| match (&term.literal, &term.origin) {
             _ if self.class(term) != Some(Class::Text) => false,
@@ -130,13 +130,7 @@ impl<'a> Rewriter<'a, '_> {
             }
             (None, None) => matches!(term.kind, Type::Key(_)),
         };
-        if terms.iter().any(is_number) && terms.iter().any(has_digits) {
-            return refuse(format!(
-                "column {position} is a number in one SELECT and a text in another, and those are never equal: convert one \
-                 with CAST"
-            ));
-        }
-        Ok(())
+        terms.iter().any(is_number) && terms.iter().any(has_digits)
     }
 
     /// `None` if there are no values to look at.

@@ -34,7 +34,7 @@ impl<'a> Rewriter<'a, '_> {
         let term = match expression {
             Expr::Literal(value) => literal(value),
             Expr::Id(_) | Expr::Name(_) | Expr::Qualified(..) | Expr::DoublyQualified(..) => {
-                self.column(expression, true)
+                self.column(expression, true)?
             }
             Expr::Binary(left, operator, right) => self.binary(left, *operator, right)?,
             Expr::Unary(operator, operand) => unary(*operator, &self.term(operand)?)?,
@@ -44,7 +44,7 @@ impl<'a> Rewriter<'a, '_> {
             }
             Expr::InList { lhs, not, rhs: Some([Expr::Subquery(rhs)]) }
             | Expr::InSelect { lhs, not, rhs } => {
-                let query = self.select(rhs)?;
+                let query = self.operand(rhs)?;
                 self.within(lhs, *not, &query.to_string(), &query.columns())?
             }
             Expr::InList { lhs, not, rhs } => {
@@ -54,6 +54,7 @@ impl<'a> Rewriter<'a, '_> {
             }
             Expr::InTable { lhs, not, rhs, args: None } => {
                 let columns = self.table(rhs).columns;
+                columns.iter().try_for_each(|(_, term)| term.usable().map(drop))?;
                 self.within(lhs, *not, &format!("SELECT * FROM {rhs}"), &columns)?
             }
             Expr::Case { base, when_then_pairs, else_expr } => {
@@ -102,7 +103,7 @@ impl<'a> Rewriter<'a, '_> {
             },
             Expr::Exists(select) => number(format!("EXISTS ({})", self.select(select)?)),
             Expr::Subquery(select) => {
-                let query = self.select(select)?;
+                let query = self.operand(select)?;
                 match &query.columns()[..] {
                     [(_, only)] => only.named(format!("({query})")),
                     _ => Term::new(format!("({})", query.native()?), Type::Blob),

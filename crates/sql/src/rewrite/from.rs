@@ -66,13 +66,13 @@ impl<'a> Rewriter<'a, '_> {
     /// The operand of a JSON path or function, where `value` plainly means the whole value.
     pub(super) fn document(&mut self, expression: &Expr<'_>) -> Result<Term<'a>> {
         if reference(expression).is_some_and(|(_, name)| name == "value") {
-            Ok(self.column(expression, false))
+            self.column(expression, false)
         } else {
             self.term(expression)
         }
     }
 
-    pub(super) fn column(&mut self, expression: &Expr<'_>, may_mean_field: bool) -> Term<'a> {
+    pub(super) fn column(&mut self, expression: &Expr<'_>, may_mean_field: bool) -> Result<Term<'a>> {
         let (sql, (table, name)) = (expression.to_string(), reference(expression).unwrap_or_default());
         for (level, scope) in self.scopes.iter().rev().enumerate() {
             for relation in scope
@@ -86,15 +86,15 @@ impl<'a> Rewriter<'a, '_> {
                     self.done.warnings.insert((topic, format!("{name} is a column of every topic. The value's field of that name is value->>'{name}'")));
                 }
                 if let Some(term) = find(&relation.columns, &name) {
-                    return term.named(sql);
+                    return Ok(term.usable()?.named(sql));
                 }
             }
             // A UNION may still convert the result column itself.
             if let Some(term) = find(&scope.aliases, &name).filter(|_| table.is_none()) {
-                return term.named(if level == 0 { format!("({})", term.sql) } else { sql });
+                return Ok(term.named(if level == 0 { format!("({})", term.sql) } else { sql }));
             }
         }
-        Term::new(sql, if is_boolean(&name) { Type::Number } else { Type::Unknown })
+        Ok(Term::new(sql, if is_boolean(&name) { Type::Number } else { Type::Unknown }))
     }
 
     pub(super) fn table(&mut self, table: &QualifiedName<'_>) -> Relation<'a> {
@@ -232,7 +232,7 @@ impl<'a> Rewriter<'a, '_> {
                 else {
                     continue;
                 };
-                let (one, another) = (self.class(other), self.class(term));
+                let (one, another) = (self.class(other.usable()?), self.class(term.usable()?));
                 if one != another
                     && (one.and(another).is_some() || term.kind.is_packed() || other.kind.is_packed())
                 {

@@ -3,6 +3,7 @@
 use super::{Result, Rewriter, Term, Type, refuse};
 use crate::database::string;
 use klamm_schema::value::Shape;
+use klamm_schema::value::connect::Envelope;
 
 /// The fields of `google.type.Date` and `TimeOfDay`, with their places in the text.
 const TIME_PARTS: [(&str, &str); 6] = [
@@ -66,6 +67,13 @@ impl<'a> Rewriter<'a, '_> {
         };
         let (mut plain, mut is_changed) = ("$".to_owned(), false);
         target.shape = shape;
+        if let (Some(payload), Some(Step::Name(first))) = (Envelope::payload_in(shape), steps.first())
+            && shape.fields().iter().all(|field| field.name != *first)
+            && self.topics.iter().all(|topic| topic.shapes.is_partly_enveloped == [false; 2])
+        {
+            plain += ".payload";
+            (target.shape, is_changed) = (payload, true);
+        }
         for step in steps {
             let (shape, fields) = (target.shape, target.shape.fields());
             target.is_labelled = false;

@@ -83,7 +83,12 @@ impl<'a> Query<'a> {
         Ok(self)
     }
 
+    fn check(&self) -> Result<()> {
+        self.arms[0].outputs.iter().try_for_each(|output| output.term.usable().map(drop))
+    }
+
     pub fn native(self) -> Result<Self> {
+        self.check()?;
         self.convert(|terms| {
             terms.iter_mut().for_each(|term| *term = term.native());
             Type::Unknown
@@ -117,16 +122,28 @@ impl<'a> Rewriter<'a, '_> {
         self.commons.truncate(outer);
         let compares =
             select.body.compounds.iter().flatten().any(|next| next.operator != CompoundOperator::UnionAll);
-        // An outer query may group or join the rows.
-        if compares || is_nested && parts.len() > 1 {
-            for index in 0..arms[0].outputs.len() {
-                let terms: Vec<_> =
-                    arms.iter().filter_map(|arm| Some(&arm.outputs.get(index)?.term)).collect();
-                self.check_compound(index + 1, &terms)?;
+        let is_mixed = |index: &usize| {
+            let terms = arms.iter().filter_map(|arm| Some(&arm.outputs.get(*index)?.term));
+            (compares || is_nested && parts.len() > 1) && self.are_mixed(&Vec::from_iter(terms))
+        };
+        let mixed: Vec<_> = (0..arms[0].outputs.len()).filter(is_mixed).collect();
+        arms.last_mut().into_iter().for_each(|last| last.after += &after);
+        let mut query = if arms.len() == 1 { Query { arms } } else { Query { arms }.convert(unify)? };
+        for index in mixed {
+            let term = &mut query.arms[0].outputs[index].term;
+            term.mixed_column = Some(index + 1);
+            if compares || select.order_by.is_some() {
+                term.usable()?;
             }
         }
-        arms.last_mut().into_iter().for_each(|last| last.after += &after);
-        if arms.len() == 1 { Ok(Query { arms }) } else { Query { arms }.convert(unify) }
+        Ok(query)
+    }
+
+    /// A subquery whose rows are values.
+    pub(super) fn operand(&mut self, select: &Select<'_>) -> Result<Query<'a>> {
+        let query = self.select(select)?;
+        query.check()?;
+        Ok(query)
     }
 
     fn with(&mut self, with: &With<'_>) -> Result<String> {
@@ -280,7 +297,7 @@ impl<'a> Rewriter<'a, '_> {
                     outputs.push(Output {
                         name: name.clone(),
                         written: String::new(),
-                        term: term.named(quoted(name)),
+                        term: term.usable()?.named(quoted(name)),
                         form: Form::Star(text.take()),
                     });
                 }

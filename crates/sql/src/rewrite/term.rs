@@ -78,11 +78,22 @@ pub struct Term<'a> {
     pub unpacked: Option<Box<Self>>,
     /// The same arithmetic on decimals, in case that the result meets one.
     pub exact: Option<Box<Self>>,
+    /// The position of a compound `SELECT`'s column that has numbers, and texts that look like numbers.
+    pub mixed_column: Option<usize>,
 }
 
 impl<'a> Term<'a> {
     pub fn new(sql: String, kind: Type<'a>) -> Self {
         Self { sql, kind, ..Self::default() }
+    }
+
+    /// Refuses a mixed column, which an outer query could group or join.
+    pub fn usable(&self) -> Result<&Self> {
+        let Some(position) = self.mixed_column else { return Ok(self) };
+        refuse(format!(
+            "column {position} is a number in one SELECT and a text in another, and those are never equal: convert one \
+             with CAST"
+        ))
     }
 
     /// The same value, as a column or a subquery.

@@ -52,6 +52,8 @@ async fn values_keep_their_meaning() {
         ("select id from t where amount > 12345678901234567890.19", "2"),
         ("select count(*) from t a join t b using ('id')", "3"),
         ("select count(*) from (select s from j union select id from t)", "5"),
+        ("select sum(value->>'id'), min(value->>'$.amount') from t", "6|0.10"),
+        ("select count(*), sum(n) from (select key, 1 n from j union all select id, 2 from t)", "5|8"),
         ("select min(key) from j union all select min(id) from t", "1 1"),
         ("select id from t except select cast(key as integer) from j", "3"),
         ("select max(id) from t union select 'all' union select max(s) from j order by 1", "3 all b"),
@@ -161,6 +163,16 @@ async fn what_has_no_meaning_is_refused() {
     ] {
         let error = run_within(sql, topics(), Bounds::default()).await.expect_err(sql).to_string();
         assert!(error.contains(expected), "{sql}: {error}");
+    }
+    for rest in [
+        "* from m",
+        "1 from m join j using (key)",
+        "1 in m",
+        "(select key from j union all select id from t)",
+    ] {
+        let sql = format!("with m as (select key from j union all select id from t) select {rest}");
+        let error = run_within(&sql, topics(), Bounds::default()).await.expect_err(&sql).to_string();
+        assert!(error.contains("convert one with CAST"), "{sql}: {error}");
     }
     let table = run("select value->>'$.payload.amuont' from t", topics()).await;
     assert!(table.inputs[0].warnings()[0].contains("no field 'amuont'"));
@@ -294,6 +306,16 @@ async fn older_envelopes_get_the_default_of_an_added_column_or_a_warning() {
         let table =
             run("select sum(qty) from t", values(&[old.as_bytes(), new.as_bytes(), newest.as_bytes()])).await;
         assert!(table.inputs[0].warnings()[0].contains("'qty' differs"));
+    }
+}
+
+#[tokio::test]
+async fn a_topic_with_envelopes_and_plain_objects_is_reported() {
+    let wrapped =
+        br#"{"schema":{"type":"struct","fields":[{"field":"n","type":"int32"}]},"payload":{"n":1}}"#;
+    for (sql, expected) in [("select sum(n) from t", "1"), ("select sum(value->>'n') from t", "2")] {
+        let table = run(sql, values(&[wrapped, br#"{"n":2}"#])).await;
+        assert_eq!((&*rows(&table)[0], table.inputs[0].warnings().len()), (expected, 1), "{sql}");
     }
 }
 
