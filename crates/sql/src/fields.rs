@@ -110,7 +110,7 @@ impl Topic {
             });
         let has_columns = self.named.as_ref().is_some_and(|named| !named.is_empty());
         let bare = (has_columns && self.shapes.is_partly_enveloped[1]).then(|| {
-            "fields as columns are NULL in the values that are no Connect envelopes: value->>'NAME' reads those".to_owned()
+            "fields as columns are NULL in the values that are no Connect envelopes: value->>'NAME' reads all".to_owned()
         });
         named.map(|name| format!("'{name}' differs between schema versions: {advice}")).chain(bare).collect()
     }

@@ -138,6 +138,7 @@ pub struct Envelope<'a> {
 impl<'a> Envelope<'a> {
     /// Name of the shape of an envelope.
     pub const NAME: &'static str = "Connect envelope";
+    pub const MEMBERS: [&'static str; 2] = ["schema", "payload"];
 
     pub fn split(text: &'a str) -> Option<Self> {
         Self::of(text.as_bytes())

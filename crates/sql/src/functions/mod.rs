@@ -10,6 +10,7 @@ use rusqlite::{Connection, Result};
 
 use crate::supervisor::Limits;
 use exact::{nearest, pack_decimal, pack_time, show_decimal, unpack_decimal, unpack_time};
+use klamm_schema::value::connect::Envelope;
 use klamm_schema::value::decimal;
 use klamm_schema::value::time::{Kind, Temporal};
 
@@ -28,7 +29,7 @@ const INFINITIES: [(&str, i128); 2] = [("-infinity", i128::MIN), ("infinity", i1
 type Scalar = fn(&Context<'_>) -> Result<Value>;
 
 /// Each is NULL if an argument is.
-const SCALARS: [(&str, i32, Scalar); 21] = [
+const SCALARS: [(&str, i32, Scalar); 22] = [
     ("regexp", 2, |call| {
         let pattern = call.get_or_create_aux(0, |pattern| regex::Regex::new(&text(pattern)))?;
         Ok(pattern.is_match(&text(call.get_raw(1))).into())
@@ -76,6 +77,7 @@ const SCALARS: [(&str, i32, Scalar); 21] = [
         ))),
         _ => call.get(0),
     }),
+    ("klamm_path", 2, |call| payload_path(call).map_or_else(|| call.get(1), |path| Ok(path.into()))),
     ("klamm_time", 3, time),
     ("klamm_try_time", 3, |call| time(call).or_else(|_| call.get(0))),
     ("klamm_iso", 3, |call| {
@@ -107,6 +109,16 @@ pub fn register(database: &Connection, limits: Limits) -> Result<()> {
         })?;
     }
     aggregates::register(database, limits)
+}
+
+/// The path within the payload, if the JSON is a Connect envelope and the path starts with a field.
+fn payload_path(call: &Context<'_>) -> Option<String> {
+    let path = call.get_raw(1).as_str().ok().filter(|path| !path.starts_with('['))?;
+    let steps =
+        path.strip_prefix('$').map_or_else(|| format!(".{}", serde_json::Value::from(path)), str::to_owned);
+    let first = steps.strip_prefix('.')?.split(['.', '[']).next()?.trim_matches('"');
+    Envelope::of(call.get_raw(0).as_bytes().ok()?)?;
+    (!Envelope::MEMBERS.contains(&first)).then(|| format!("$.payload{steps}"))
 }
 
 fn failed(text: String) -> rusqlite::Error {

@@ -5,6 +5,7 @@ use super::{Origin, Result, Rewriter, Term, Type, refuse};
 use crate::columns::is_json;
 use crate::database::quoted;
 use crate::functions::{parse_number, parse_time};
+use klamm_schema::value::connect::Envelope;
 use klamm_schema::value::time::Kind;
 
 /// Values that tell whether a field without a schema has numbers.
@@ -47,6 +48,7 @@ impl<'a> Rewriter<'a, '_> {
             };
             self.done.warnings.extend(unknown.map(warning));
         }
+        self.question_envelope_keys(terms);
         let mut known: Vec<_> = terms.iter_mut().filter(|term| term.kind != Type::Null).collect();
         if known.len() > 1 {
             unquote(&mut known)?;
@@ -55,6 +57,24 @@ impl<'a> Rewriter<'a, '_> {
             }
         }
         Ok(())
+    }
+
+    /// Warns if the whole envelope of a key is compared with a plain value.
+    fn question_envelope_keys(&mut self, terms: &[Term<'_>]) {
+        let is_envelope =
+            |term: &&Term<'_>| matches!(term.kind, Type::Key(shape) if Envelope::payload_in(shape).is_some());
+        let is_plain = |term: &Term<'_>| {
+            !is_envelope(&term)
+                && term.kind != Type::Null
+                && !term.literal.as_ref().is_some_and(|text| text.starts_with('{'))
+        };
+        if let Some(key) = terms.iter().find(is_envelope).filter(|_| terms.iter().any(is_plain)) {
+            let warning = format!(
+                "{0} is a whole Connect envelope: compare {0}->>'payload', or a field as in {0}->>'id'",
+                key.sql
+            );
+            self.done.warnings.insert((key.origin.as_ref().map_or(0, |origin| origin.topic), warning));
+        }
     }
 
     fn compare_numbers(&self, terms: &mut [&mut Term<'a>], test: Test) -> Result<()> {

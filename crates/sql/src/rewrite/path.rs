@@ -60,20 +60,36 @@ fn steps(path: &Term<'_>) -> Option<Vec<Step>> {
 }
 
 impl<'a> Rewriter<'a, '_> {
+    /// A value without a shape, such as a column of a compound `SELECT`, may be from any topic.
+    fn may_be_envelope(&self, shape: Option<&Shape>) -> bool {
+        let has_members = |shape: &Shape| {
+            Envelope::MEMBERS.iter().all(|name| shape.fields().iter().any(|field| field.name == *name))
+        };
+        let mut all = self.topics.iter().flat_map(|topic| [&topic.shapes.key, &topic.shapes.value]);
+        shape.map_or_else(|| all.any(has_members), has_members)
+    }
+
     pub(super) fn follow(&mut self, json: &Term<'a>, path: &Term<'a>) -> Result<Target<'a>> {
         let mut target = Target { path: path.native(), shape: &Shape::Any, is_labelled: false, part: None };
-        let (Type::Json(shape) | Type::Key(shape), Some(steps)) = (json.kind, steps(path)) else {
-            return Ok(target);
+        let (declared, steps) = (json.kind.shape(), steps(path));
+        let is_of_payload = match steps.as_deref() {
+            Some([Step::Name(first), ..]) => !Envelope::MEMBERS.contains(&first.as_str()),
+            other => other.is_none(),
         };
-        let (mut plain, mut is_changed) = ("$".to_owned(), false);
-        target.shape = shape;
-        if let (Some(payload), Some(Step::Name(first))) = (Envelope::payload_in(shape), steps.first())
-            && shape.fields().iter().all(|field| field.name != *first)
-            && self.topics.iter().all(|topic| topic.shapes.is_partly_enveloped == [false; 2])
-        {
-            plain += ".payload";
-            (target.shape, is_changed) = (payload, true);
+        let is_uniform = self.topics.iter().all(|topic| topic.shapes.is_partly_enveloped == [false; 2]);
+        let payload = declared
+            .and_then(Envelope::payload_in)
+            .filter(|_| is_of_payload && is_uniform && steps.is_some());
+        if is_of_payload && payload.is_none() && self.may_be_envelope(declared) {
+            // Only each row can tell.
+            target.path =
+                Term::new(format!("klamm_path({}, {})", json.native().sql, target.path.sql), Type::Text);
+            return Ok(target);
         }
+        let (Some(shape), Some(steps)) = (payload.or(declared), steps) else { return Ok(target) };
+        let mut is_changed = payload.is_some();
+        let mut plain = String::from(if is_changed { "$.payload" } else { "$" });
+        target.shape = shape;
         for step in steps {
             let (shape, fields) = (target.shape, target.shape.fields());
             target.is_labelled = false;

@@ -33,12 +33,16 @@ pub enum Type<'a> {
     Key(&'a Shape),
 }
 
-impl Type<'_> {
+impl<'a> Type<'a> {
     pub const MILLISECONDS: Self = Self::Epoch(Kind::Utc.with_digits(3));
     pub const SECONDS: Self = Self::Epoch(Kind::Utc.with_digits(0));
 
     pub fn is_packed(self) -> bool {
         matches!(self, Self::Decimal(_) | Self::Time { .. })
+    }
+
+    pub fn shape(self) -> Option<&'a Shape> {
+        if let Self::Json(shape) | Self::Key(shape) = self { Some(shape) } else { None }
     }
 
     pub fn scale(self) -> Option<u8> {

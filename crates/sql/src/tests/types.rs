@@ -53,6 +53,11 @@ async fn values_keep_their_meaning() {
         ("select count(*) from t a join t b using ('id')", "3"),
         ("select count(*) from (select s from j union select id from t)", "5"),
         ("select sum(value->>'id'), min(value->>'$.amount') from t", "6|0.10"),
+        (
+            "select sum(value->>'id'), count(value->>'$.payload.id') from (select value from t union all select value from j)",
+            "9|3",
+        ),
+        ("select sum(json(value)->>'id'), sum(json_extract(value, '$.' || 'id')) from t", "6|6"),
         ("select count(*), sum(n) from (select key, 1 n from j union all select id, 2 from t)", "5|8"),
         ("select min(key) from j union all select min(id) from t", "1 1"),
         ("select id from t except select cast(key as integer) from j", "3"),
@@ -313,9 +318,13 @@ async fn older_envelopes_get_the_default_of_an_added_column_or_a_warning() {
 async fn a_topic_with_envelopes_and_plain_objects_is_reported() {
     let wrapped =
         br#"{"schema":{"type":"struct","fields":[{"field":"n","type":"int32"}]},"payload":{"n":1}}"#;
-    for (sql, expected) in [("select sum(n) from t", "1"), ("select sum(value->>'n') from t", "2")] {
+    for (sql, expected, warnings) in [
+        ("select sum(n) from t", "1", 1),
+        ("select sum(value->>'n') from t", "3", 0),
+        ("select 1 from t where value_text = 1 or true", "1", 1),
+    ] {
         let table = run(sql, values(&[wrapped, br#"{"n":2}"#])).await;
-        assert_eq!((&*rows(&table)[0], table.inputs[0].warnings().len()), (expected, 1), "{sql}");
+        assert_eq!((&*rows(&table)[0], table.inputs[0].warnings().len()), (expected, warnings), "{sql}");
     }
 }
 
