@@ -105,6 +105,12 @@ impl History {
         self.evolutions.values()
     }
 
+    /// The types of all writers so far, and of the versions of their subjects.
+    pub fn shapes(&self) -> impl Iterator<Item = &Shape> {
+        let versions = self.versions.values().flatten().map(|version| &version.shape);
+        self.evolutions().iter().map(|evolution| &evolution.shape).chain(versions)
+    }
+
     /// Names whose meaning still depends on the version, among the writers so far.
     pub fn differing(&self) -> BTreeSet<String> {
         self.evolutions().iter().flat_map(|evolution| &evolution.differing).cloned().collect()

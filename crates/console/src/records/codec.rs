@@ -155,10 +155,14 @@ impl Codec {
         Vec::from_iter(names.cloned().chain(self.envelopes[1].differing()).collect::<BTreeSet<_>>())
     }
 
-    /// True if a schema of the values so far has a field of this name.
-    pub(crate) fn declares(&self, name: &str) -> bool {
-        let registered = self.history.iter().flat_map(History::evolutions).map(|evolution| &evolution.shape);
-        registered.chain(self.envelopes[1].shape()).any(|shape| shape.declares(name))
+    /// True if a known schema of the values has this path.
+    pub(crate) fn declares(&self, path: &[String]) -> bool {
+        let envelope = self.envelopes[1].shape();
+        let registered = self.history.iter().flat_map(History::shapes);
+        registered
+            .chain(envelope)
+            .chain(envelope.and_then(Envelope::payload_in))
+            .any(|shape| shape.declares(path))
     }
 
     pub(crate) async fn read(&mut self, record: RecordView) -> Read {

@@ -145,13 +145,12 @@ impl Comparison {
     }
 
     /// Says that records have matched null, but neither they nor their schemas have the field.
-    pub(super) fn unknown_null(&self, is_declared: impl Fn(&str) -> bool) -> Option<String> {
-        let is_unknown = self.has_matched_absence
-            && self.best == Some(Verdict::Absent)
-            && !self.path.last().is_some_and(|name| is_declared(name));
+    pub(super) fn unknown_null(&self, is_declared: impl Fn(&[String]) -> bool) -> Option<String> {
+        let is_unknown =
+            self.has_matched_absence && self.best == Some(Verdict::Absent) && !is_declared(&self.path);
         is_unknown.then(|| {
             format!(
-                "The field {:?} is null in every searched record, as none of their schemas has it. It is misspelled, or only in other records.",
+                "No known schema has the field {:?}, so it is null in every searched record. Unless it was removed, check its path and its case.",
                 self.path.join(".")
             )
         })

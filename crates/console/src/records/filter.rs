@@ -186,7 +186,7 @@ impl Filter {
             codec.differing().into_iter().filter(|name| self.comparisons().any(|one| one.names(name)));
         named
             .map(|name| format!("\"{name}\" differs between schema versions: check older records."))
-            .chain(self.comparisons().filter_map(|one| one.unknown_null(|name| codec.declares(name))))
+            .chain(self.comparisons().filter_map(|one| one.unknown_null(|path| codec.declares(path))))
             .collect()
     }
 

@@ -260,13 +260,24 @@ async fn an_older_envelope_matches_with_the_defaults_of_the_newest() {
 
 #[tokio::test]
 async fn a_filter_for_null_is_questioned_only_if_no_schema_has_the_field() {
-    let (_mock, client) = registry("PROTOBUF", &["message M { optional int32 staff_id = 1; }"]).await;
+    let versions = ["optional int32 removed = 4;", ""].map(|more| {
+        format!("message M {{ optional int32 staff_id = 1; optional A after = 2; map<string, string> meta = 3; {more} }} message A {{ optional string note = 1; }}")
+    });
+    let (_mock, client) = registry("PROTOBUF", &versions.each_ref().map(String::as_str)).await;
     let mut codec = Codec::new("t", Some(Arc::clone(&client)), Default::default()).resolving(Some(client));
-    let read = codec.read(record(b"", b"\0\0\0\0\x01\0", &[])).await;
-    for (text, doubts) in [("staff_id = null", 0), ("staffId = null", 0), ("stafid = null", 1)] {
-        let mut filter = filter("field", text).unwrap();
-        assert!(filter.accepts(&read), "{text}");
-        assert_eq!([filter.doubts(&codec).len(), filter.schema_doubts(&codec).len()], [doubts; 2], "{text}");
+    let read = codec.read(record(b"", b"\0\0\0\0\x02\0", &[])).await;
+    for (paths, doubts) in
+        [("staff_id staffId after.note meta.coupon removed", 0), ("stafid note aftr.note staff_id.x", 1)]
+    {
+        for path in paths.split(' ') {
+            let mut filter = filter("field", &format!("{path} = null")).unwrap();
+            assert!(filter.accepts(&read), "{path}");
+            assert_eq!(
+                [filter.doubts(&codec).len(), filter.schema_doubts(&codec).len()],
+                [doubts; 2],
+                "{path}"
+            );
+        }
     }
 }
 

@@ -139,13 +139,34 @@ impl Shape {
         if let Self::Record(record) = self.non_null() { &record.fields } else { &[] }
     }
 
-    /// True if a record at any depth has a field of this name.
-    pub fn declares(&self, name: &str) -> bool {
-        if let Self::Array(item) | Self::Map(item) = self.non_null() {
-            return item.declares(name);
+    /// True if a value can have this path. It may leave out indexes and the labels of unions, and split names at their dots.
+    pub fn declares(&self, path: &[String]) -> bool {
+        let Some((first, rest)) = path.split_first() else { return true };
+        let within = |field: &Field| {
+            let dotted = path.split_at_checked(field.name.split('.').count());
+            let dotted = dotted.filter(|(steps, _)| field.name.split('.').eq(steps.iter()));
+            let is_named = *first == field.name || field.json_name.as_ref() == Some(first);
+            is_named
+                .then_some(rest)
+                .or(dotted.map(|(_, rest)| rest))
+                .is_some_and(|rest| field.shape.declares(rest))
+                || field.is_alternative && field.number.is_none() && field.shape.declares(path)
+        };
+        match self {
+            Self::Any | Self::Map(_) => true,
+            Self::Nullable(labels, inner) => {
+                inner.declares(path) || labels.contains(first) && inner.declares(rest)
+            }
+            Self::Array(item) => item.declares(if first.parse::<usize>().is_ok() { rest } else { path }),
+            Self::Record(record) => record.fields.iter().any(within),
+            Self::Boolean
+            | Self::Integer
+            | Self::Float
+            | Self::Decimal(_)
+            | Self::Text { .. }
+            | Self::Ticks(_)
+            | Self::Time(_) => false,
         }
-        let is_named = |field: &Field| field.name == name || field.json_name.as_deref() == Some(name);
-        self.fields().iter().any(|field| is_named(field) || field.shape.declares(name))
     }
 
     /// The shape that covers the values of this one and of a newer one.
