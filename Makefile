@@ -20,6 +20,7 @@ KILLS ?= 2000
 # Duration of torture.
 MINUTES ?= 10
 # Scope of `make bench`: QUICK=1, FULL=1, ONLY=names or prefixes of workloads, ROUNDS=3, REPEATS=4, RESUME=1, NO_PEERS=1.
+# BASELINE=FILE compares with that binary of klamm instead of Apache Kafka.
 QUICK ?=
 FULL ?=
 ONLY ?=
@@ -27,6 +28,7 @@ ROUNDS ?=
 REPEATS ?=
 RESUME ?=
 NO_PEERS ?=
+BASELINE ?=
 # Target and arguments of libFuzzer: make fuzz FUZZ=security FUZZ_ARGS="-max_total_time=600"
 FUZZ ?= requests
 FUZZ_ARGS ?=
@@ -243,14 +245,14 @@ frameworks: setup-test test-build ## Test frameworks (Kafka Streams, Kafka Conne
 	$(LONG_RUNNER) 'it::frameworks_*'
 
 # Partial runs, and those of another binary, replace neither the committed report nor the rounds of a full run.
-BENCH_PARTIAL := $(ONLY)$(QUICK)$(NO_PEERS)$(KLAMM_BIN)
+BENCH_PARTIAL := $(ONLY)$(QUICK)$(NO_PEERS)$(KLAMM_BIN)$(BASELINE)
 BENCH_DIR := $(TARGET_DIR)/bench$(if $(BENCH_PARTIAL),/partial)
 .PHONY: bench
-bench: $(if $(KLAMM_BIN),,dist/klamm) $(if $(NO_PEERS),,setup-bench) ## Compare klamm with Apache Kafka; writes docs/benchmarks/benchmarks.md. QUICK=1, ONLY=produce-12,start, RESUME=1
+bench: $(if $(KLAMM_BIN),,dist/klamm) $(if $(NO_PEERS),,setup-bench) ## Compare klamm with Apache Kafka; writes docs/benchmarks/benchmarks.md. QUICK=1, ONLY=produce-12,start, RESUME=1, BASELINE=FILE
 	ulimit -n "$$(ulimit -Hn)"; cargo run --profile dist --locked -p bench --example bench -- compare --klamm $(or $(KLAMM_BIN),dist/klamm) \
 	  --scratch $(BENCH_DIR) --report $(if $(BENCH_PARTIAL),$(BENCH_DIR),docs/benchmarks)/benchmarks.md $(if $(QUICK),--quick) $(if $(FULL),--full) \
 	  $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(REPEATS),--repeats $(REPEATS)) $(if $(RESUME),--resume) \
-	  $(if $(NO_PEERS),--klamm-only)
+	  $(if $(NO_PEERS),--klamm-only) $(if $(BASELINE),--baseline $(BASELINE))
 
 .PHONY: bench-recovery
 bench-recovery: dist/klamm setup-bench ## Measure how long clusters of klamm and of Apache Kafka take to recover; writes docs/benchmarks/failover.md

@@ -87,6 +87,8 @@ pub(crate) fn signal(pid: u32, name: &str) {
 pub struct Setup {
     /// Path of klamm's release binary.
     pub klamm: PathBuf,
+    /// Another binary of klamm, which takes the place of Apache Kafka.
+    pub baseline: Option<PathBuf>,
     /// The folder `integration/peer`.
     pub peer: PathBuf,
     /// Parent of the data directories, on the disk to be measured.
@@ -96,6 +98,17 @@ pub struct Setup {
 }
 
 impl Setup {
+    /// The implementation that takes a broker's turns, and the setup for starting it.
+    #[must_use]
+    pub fn resolve(&self, kind: Kind) -> (Kind, Self) {
+        match &self.baseline {
+            Some(baseline) if kind == Kind::Kafka => {
+                (Kind::Klamm, Self { klamm: baseline.clone(), ..self.clone() })
+            }
+            _ => (kind, self.clone()),
+        }
+    }
+
     /// Builds kfake, unless it is in the cache, and returns its path.
     fn kfake(&self) -> io::Result<PathBuf> {
         let built = Command::new(self.peer.join("../bench/kfake/setup")).stdin(Stdio::null()).output()?;
@@ -120,6 +133,7 @@ pub struct Server {
     port: u16,
     secured: Option<SecuredListener>,
     has_login_listener: bool,
+    is_ephemeral: bool,
     child: Option<Child>,
     spawned: Instant,
 }
@@ -161,6 +175,7 @@ impl Server {
     /// # Errors
     /// If the directory cannot be created or formatted.
     pub fn new(kind: Kind, setup: &Setup) -> io::Result<Self> {
+        let (kind, setup) = setup.resolve(kind);
         let number: u32 = rand::rng().random();
         let directory = setup.scratch.join(format!("{kind:?}-{number:08x}").to_lowercase());
         fs::create_dir_all(&directory)?;
@@ -174,6 +189,7 @@ impl Server {
             port: ports()?,
             secured: None,
             has_login_listener: false,
+            is_ephemeral: false,
             child: None,
             spawned: Instant::now(),
         };
@@ -202,6 +218,13 @@ impl Server {
     #[must_use]
     pub fn with_data(mut self, data: PathBuf) -> Self {
         self.data = data;
+        self
+    }
+
+    /// Starts klamm with `--ephemeral`. Other brokers have no such mode.
+    #[must_use]
+    pub fn ephemeral(mut self) -> Self {
+        self.is_ephemeral = true;
         self
     }
 
@@ -307,7 +330,12 @@ impl Server {
             Kind::Klamm => {
                 let mut command = Command::new(&self.setup.klamm);
                 let admin = format!("127.0.0.1:{}", self.port + 1);
-                command.args(["--admin-listen", &admin, "--data-dir"]).arg(self.data());
+                command.args(["--admin-listen", &admin]);
+                if self.is_ephemeral {
+                    command.arg("--ephemeral").env("TMPDIR", &self.directory);
+                } else {
+                    command.arg("--data-dir").arg(self.data());
+                }
                 command.args(self.properties.iter().flat_map(|property| ["--override", property.as_str()]));
                 match self.listener_properties(&format!("PLAINTEXT://{}", self.bootstrap())) {
                     None => command.args(["--listen", &self.bootstrap()]),

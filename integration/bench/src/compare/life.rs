@@ -14,6 +14,7 @@ use super::workloads::Life;
 use crate::batch::{Compression, Values};
 use crate::load::consume::drain;
 use crate::load::produce::{self, Produce};
+use crate::load::requests::Requests;
 use crate::load::{Broker, Limit, approximate};
 use crate::process::{self, Meter};
 use crate::server::{Kind, Server, Setup, sync};
@@ -63,6 +64,22 @@ fn idle(server: &mut Server, connections: usize) -> io::Result<Sample> {
     Ok(sample)
 }
 
+fn after_load(server: &mut Server, scale: Scale, megabytes: u64) -> io::Result<Sample> {
+    server.start()?;
+    let broker = server.broker()?;
+    let topic = Topic::create(&broker.bootstrap, "all", 12, &[])?;
+    produce::run(Produce::USUAL.prepare(&broker.bootstrap, &topic)?, &limit(scale.bytes(megabytes)))?;
+    let requests = Requests { connections: 100, value_bytes: 100, acks: -1 };
+    requests.run(&broker, &topic, || Limit::new(LOAD_SECONDS, scale.of(100_000)))?;
+    drain(&broker, &topic, Produce::USUAL.value_bytes, 1, || limit(u64::MAX))?;
+    thread::sleep(Duration::from_mins(1));
+    let memory = process::memory(broker.pid());
+    Ok(Sample::from([
+        (Figure::Resident, approximate(memory.resident) / 1e6),
+        (Figure::Peak, approximate(memory.peak) / 1e6),
+    ]))
+}
+
 /// Writes a topic per round, restarts the broker, and warms it up by reading one more topic.
 pub(super) fn cold_server(
     setup: &Setup,
@@ -106,6 +123,8 @@ pub(super) fn on_new_broker(setup: &Setup, life: Life, scale: Scale, kind: Kind)
             }
             started(&mut server, megabytes.map(|_| FIRST_OF_MANY))
         }
+        Life::StartEphemeral => started(&mut server.ephemeral(), None),
+        Life::AfterLoad { megabytes } => after_load(&mut server, scale, megabytes),
         Life::Partitions { count } => partitions(&mut server, count),
         Life::Idle { connections } => idle(&mut server, connections),
         Life::LoginFlood { connections } => super::logins::flood(server, connections, scale),

@@ -20,7 +20,7 @@ pub mod workloads;
 use std::fs;
 use std::io;
 use std::os::unix::process::CommandExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::Args;
@@ -43,6 +43,9 @@ pub struct Options {
     /// klamm's release binary
     #[arg(long, env = BINARY, value_name = "FILE")]
     klamm: PathBuf,
+    /// Compare with this other binary of klamm, instead of Apache Kafka
+    #[arg(long, conflicts_with_all = ["klamm_only", "resume"], value_name = "FILE")]
+    baseline: Option<PathBuf>,
     /// Root directory of the clone
     #[arg(long, default_value = ".", value_name = "DIR")]
     root: PathBuf,
@@ -79,6 +82,11 @@ pub struct Options {
     profiler: Option<String>,
 }
 
+fn binary(path: &Path) -> io::Result<PathBuf> {
+    path.canonicalize()
+        .map_err(|error| io::Error::new(error.kind(), format!("no binary {}: {error}", path.display())))
+}
+
 impl Options {
     /// Starts this program anew if the environment names another binary or disk than the options, so that all parts
     /// measure the same.
@@ -86,9 +94,7 @@ impl Options {
     /// # Errors
     /// If there is no such binary.
     pub fn share_environment(&self) -> io::Result<()> {
-        let binary = self.klamm.canonicalize().map_err(|error| {
-            io::Error::new(error.kind(), format!("no binary {}: {error}", self.klamm.display()))
-        })?;
+        let binary = binary(&self.klamm)?;
         fs::create_dir_all(&self.scratch)?;
         let wanted = [(BINARY, binary), (TEMPORARY, self.scratch.canonicalize()?)];
         if wanted.iter().all(|(name, path)| std::env::var_os(name).is_some_and(|shared| shared == *path)) {
@@ -114,7 +120,12 @@ impl Options {
 
     fn journal(&self) -> io::Result<Journal> {
         let binary = fs::read(&self.klamm)?;
-        let flags = [(self.quick, " --quick"), (self.full, " --full"), (self.klamm_only, " --klamm-only")];
+        let flags = [
+            (self.quick, " --quick"),
+            (self.full, " --full"),
+            (self.klamm_only, " --klamm-only"),
+            (self.baseline.is_some(), " --baseline"),
+        ];
         let flags: String = flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| *flag).collect();
         let identity =
             format!("klamm of {} bytes with CRC32C {:08x}{flags}", binary.len(), crc32c::crc32c(&binary));
@@ -155,19 +166,21 @@ impl Options {
 pub fn compare(options: &Options, registry: &Registry) -> io::Result<String> {
     let selected = options.selected()?;
     fs::create_dir_all(&options.scratch)?;
+    let baseline = options.baseline.as_deref().map(binary).transpose()?;
     let journal = options.journal()?;
     let setup = Setup {
+        baseline,
         klamm: options.klamm.canonicalize()?,
         peer: options.root.join("integration/peer").canonicalize()?,
         scratch: options.scratch.canonicalize()?,
         registry: registry.clone(),
     };
     let mut circumstances = Circumstances::at_start(&setup, &options.root);
-    if options.klamm_only {
+    let has_peers = !options.klamm_only && options.baseline.is_none();
+    if !has_peers {
         circumstances = circumstances.without_kafka();
     }
-    let allowed =
-        selected.iter().filter(|workload| !options.klamm_only && check_open_files(workload).is_ok());
+    let allowed = selected.iter().filter(|workload| has_peers && check_open_files(workload).is_ok());
     let floors = Floors::measure(allowed.filter_map(|workload| workload.floor()), &setup.scratch)?;
     eprint!("{floors}");
     let mut runner = Runner::new(setup, options.scale(), journal, options.profiler.clone());
@@ -185,6 +198,10 @@ pub fn compare(options: &Options, registry: &Registry) -> io::Result<String> {
     notes.extend(options.resume.then(|| ("resumed", "yes, with the same binary".to_owned())));
     circumstances.at_end(runner.took(), notes);
     let report = Report { outcomes: &outcomes, circumstances: &circumstances, floors: &floors };
+    if let Some(baseline) = &options.baseline {
+        let text = report.against(baseline);
+        return fs::write(&options.report, &text).map(|()| text);
+    }
     report.write(&options.report, &options.scratch)?;
     Ok(report.text() + &report.figures())
 }

@@ -1,16 +1,29 @@
-//! Summaries of a run: the chart of the ratios, where klamm is behind, and the comparison with kfake.
+//! Summaries of a run: its ten main rows, the chart of the ratios, where klamm is behind, and the comparison with kfake.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use super::figure::Figure;
-use super::report::{Compared, cell, number};
+use super::report::{Compared, cell, median, number};
 use super::run::Outcome;
 use super::workloads::Workload;
 use crate::server::Kind;
 
 /// Factor by which klamm must be worse to be behind. Less is within the noise.
 const BEHIND: f64 = 1.25;
+
+/// Rows of the summary: workload, figure and description. The worst figure of the run follows them.
+const HEADLINES: [(&str, Figure, &str); 9] = [
+    ("start", Figure::SpawnToRecord, "start, produce a record and read it"),
+    ("idle", Figure::Resident, "idle broker"),
+    ("java-producer", Figure::CpuPerGb, "Kafka's Java producer with its defaults"),
+    ("java-consumer", Figure::CpuPerGb, "Kafka's Java consumer with its defaults"),
+    ("replicated-latency", Figure::EndToEndP99, "three replicas, 5,000 single records/s"),
+    ("replicated-16kb", Figure::MbPerS, "three replicas, 16 KB batches"),
+    ("replicated-transactions", Figure::TransactionsPerS, "three replicas, small transactions"),
+    ("replicated-1mb", Figure::MbPerS, "three replicas, 1 MB batches"),
+    ("consume-cold", Figure::MbPerS, "reading from disk"),
+];
 
 /// Series of the chart: legend, color, shape, and figures, of which a workload shows the first that its table has.
 const SERIES: [(&str, &str, &str, &[Figure]); 3] = [
@@ -65,6 +78,47 @@ const STYLE: &str = "text{font:12px sans-serif;fill:#1f2328}.page{fill:#fff}.gri
 fn ratio(outcome: &Outcome, figure: Figure) -> Option<(f64, f64)> {
     let ratio = Compared::of(outcome, figure).ratio?.median;
     Some((ratio, figure.advantage(ratio)?))
+}
+
+/// Table of the main figures and the worst other one. Empty without ratios.
+pub(super) fn summary(outcomes: &[Outcome]) -> String {
+    let measured = outcomes.iter().flat_map(|outcome| {
+        let figures = outcome.workload.section.figures().iter();
+        figures.filter_map(move |figure| Some((outcome, *figure, ratio(outcome, *figure)?.1)))
+    });
+    let mut measured: Vec<_> = measured.collect();
+    let mut rows = Vec::new();
+    for (name, wanted, what) in HEADLINES {
+        let found = measured
+            .iter()
+            .position(|(outcome, figure, _)| (outcome.workload.name, *figure) == (name, wanted));
+        rows.extend(found.map(|at| (what.to_owned(), measured.remove(at))));
+    }
+    let worst = measured.into_iter().min_by(|a, b| a.2.total_cmp(&b.2));
+    rows.extend(
+        worst.map(|row| (format!("**the worst of all other figures:** {}", row.0.workload.what), row)),
+    );
+    if rows.is_empty() {
+        return String::new();
+    }
+    let mut text =
+        "| workload | figure | klamm | Apache Kafka | klamm is |\n|---|---|---:|---:|---|\n".to_owned();
+    for (what, (outcome, figure, advantage)) in rows {
+        let Compared { ours, theirs, .. } = Compared::of(outcome, figure);
+        let verdict = match advantage {
+            BEHIND.. => format!("{} × better", number(advantage)),
+            _ if advantage * BEHIND < 1.0 => format!("**{} × worse**", number(1.0 / advantage)),
+            _ => "about equal".to_owned(),
+        };
+        let (name, ours, theirs) = (outcome.workload.name, median(ours), median(theirs));
+        let _ = writeln!(
+            text,
+            "| {what} (`{name}`) | {}, {} | {ours} | {theirs} | {verdict} |",
+            figure.name(),
+            figure.unit()
+        );
+    }
+    text + "\n"
 }
 
 fn x(advantage: f64) -> f64 {
@@ -223,6 +277,27 @@ mod tests {
         );
         assert!(behind(&[outcome("produce-1", 0.5, 2.0)]).contains("not more than"));
         assert_eq!(behind(&[]), "");
+    }
+
+    #[test]
+    fn the_summary_has_the_headlines_and_the_worst_other_figure() {
+        for (name, figure, _) in HEADLINES {
+            assert!(outcome(name, 1.0, 1.0).workload.section.figures().contains(&figure), "{name}");
+        }
+        let text = summary(&[
+            outcome("produce-1", 4.0, 0.5),
+            outcome("java-producer", 0.5, 1.0),
+            outcome("consume-cold", 1.0, 0.9),
+        ]);
+        let ends: Vec<_> = text.lines().skip(2).filter_map(|row| Some(row.split_once("(`")?.1)).collect();
+        assert_eq!(
+            ends,
+            [
+                "java-producer`) | broker CPU, s/GB | 0.50 | 1.00 | 2.00 × better |",
+                "consume-cold`) | throughput, MB/s | 0.90 | 1.00 | about equal |",
+                "produce-1`) | broker CPU, s/GB | 4.00 | 1.00 | **4.00 × worse** |",
+            ]
+        );
     }
 
     #[test]

@@ -14,7 +14,7 @@ use crate::load::latency::Latency;
 use crate::load::produce::{self, Produce};
 use crate::load::{Broker, Limit, Shown, approximate, ended, measure, share, transactions};
 use crate::process::{children, runs};
-use crate::server::{KAFKA_JVM, Kind, Registry, sync};
+use crate::server::{KAFKA_JVM, Kind, Setup, sync};
 use crate::topic::Topic;
 
 const NODES: usize = 3;
@@ -68,7 +68,8 @@ pub(super) struct Nodes {
 }
 
 impl Nodes {
-    pub(super) fn start(kind: Kind, registry: &Registry) -> io::Result<Self> {
+    pub(super) fn start(kind: Kind, setup: &Setup) -> io::Result<Self> {
+        let (kind, Setup { klamm, registry, .. }) = setup.resolve(kind);
         let mut layout = match kind {
             Kind::Klamm => Layout::three(cluster::Kind::Klamm, Voters::Fixed),
             Kind::Kafka => Layout::three(cluster::Kind::Kafka, Voters::Fixed),
@@ -83,6 +84,9 @@ impl Nodes {
         ended(catch_unwind(AssertUnwindSafe(|| {
             let mut cluster = Cluster::prepare(layout);
             registry.directory(cluster.scratch());
+            for id in (1..).take(NODES).filter(|_| kind == Kind::Klamm) {
+                cluster.node_mut(id).binary = Some(klamm.clone());
+            }
             let before = children();
             cluster.launch_all(NODES);
             let pids: Vec<_> = children().into_iter().filter(|pid| !before.contains(pid)).collect();

@@ -169,7 +169,7 @@ pub(crate) fn number(value: f64) -> String {
     }
 }
 
-fn median(spread: Option<Spread>) -> String {
+pub(super) fn median(spread: Option<Spread>) -> String {
     spread.map_or_else(|| "–".to_owned(), |spread| number(spread.median))
 }
 
@@ -272,7 +272,27 @@ impl Report<'_> {
         }
         text.push('\n');
         self.goals(&mut text);
-        self.details(&mut text);
+        self.details(&mut text, Kind::Kafka.name(), |_, _| true);
+        text
+    }
+
+    /// The whole report of a run in which another binary of klamm took the place of Apache Kafka.
+    #[must_use]
+    pub fn against(&self, baseline: &Path) -> String {
+        let mut text = format!(
+            "# klamm and a baseline\n\n- baseline: {}\n{}",
+            baseline.display(),
+            self.circumstances.list()
+        );
+        text.push_str(&disturbance::summary(self.outcomes));
+        for outcome in self.outcomes {
+            for error in &outcome.errors {
+                let _ =
+                    writeln!(text, "- `{}` **failed**: {}", outcome.workload.name, error.replace('\n', " "));
+            }
+        }
+        text.push('\n');
+        self.details(&mut text, "baseline", |section, figure| section.figures().contains(figure));
         text
     }
 
@@ -362,13 +382,13 @@ impl Report<'_> {
         text.push('\n');
     }
 
-    fn details(&self, text: &mut String) {
+    fn details(&self, text: &mut String, peer: &str, is_shown: fn(Section, &Figure) -> bool) {
         text.push_str("## All figures: median (minimum–maximum)\n\n");
-        text.push_str("| workload | figure | klamm | Apache Kafka | ratio |\n|---|---|---:|---:|---:|\n");
+        let _ = writeln!(text, "| workload | figure | klamm | {peer} | ratio |\n|---|---|---:|---:|---:|");
         for outcome in self.outcomes {
             let figures: BTreeSet<Figure> =
                 outcome.rounds.iter().flatten().flatten().flat_map(|sample| sample.keys().copied()).collect();
-            for figure in figures {
+            for figure in figures.into_iter().filter(|figure| is_shown(outcome.workload.section, figure)) {
                 let compared = Compared::of(outcome, figure);
                 let ratio = if figure.is_circumstance() { String::new() } else { range(compared.ratio) };
                 let _ = writeln!(
@@ -400,19 +420,19 @@ impl Report<'_> {
                 "## Results\n\n![Factor by which klamm or Apache Kafka is better, per workload]({name})\n\n{text}"
             );
         }
-        fs::write(report, document(&text, &old))?;
+        fs::write(report, document(&overview::summary(self.outcomes), &text, &old))?;
         fs::write(directory.join("figures.md"), self.figures())
     }
 }
 
-/// Complete file: method, text kept from the old file, and figures.
-fn document(figures: &str, old: &str) -> String {
+/// Complete file: summary, text kept from the old file, and figures.
+fn document(summary: &str, figures: &str, old: &str) -> String {
     let kept = old
         .split_once(BY_HAND[0])
         .and_then(|(_, rest)| rest.split_once(BY_HAND[1]))
         .map_or("\n", |(kept, _)| kept);
     format!(
-        "# klamm and Apache Kafka, side by side\n\n\
+        "# klamm and Apache Kafka, side by side\n\n{summary}\
         Written by `make bench`, which builds klamm, fetches Apache Kafka from Maven Central and puts both under the same\n\
         workloads, alternating between them. A cell reads `klamm / Apache Kafka = ratio`, the medians of the measured rounds;\n\
         a ratio is taken within a round. GB and MB are 10⁹ and 10⁶ bytes of record values.\n\n\
@@ -473,11 +493,11 @@ mod tests {
             text.contains("1.00 / 2.00 = **0.50**") && text.contains("**failed**: klamm: no answer"),
             "{text}"
         );
-        let first = document(&text, "");
+        let first = document("", &text, "");
         let edited = first.replace(BY_HAND[0], &format!("{}\nLimits.\n", BY_HAND[0]));
-        let second = document("new figures", &edited);
+        let second = document("", "new figures", &edited);
         assert!(second.contains("Limits.") && second.contains("new figures") && !second.contains("today"));
-        assert_eq!(document("new figures", &second), second);
+        assert_eq!(document("", "new figures", &second), second);
     }
 
     #[test]
@@ -501,6 +521,20 @@ mod tests {
         assert!(with.contains("| produce-12-lz4 | 1.40 / 2.80 = **0.50** |  |\n"), "{with}");
         assert!(with.contains(Floors::METHOD));
         assert!(!text(&Floors::default()).contains("baseline"));
+    }
+
+    #[test]
+    fn a_report_against_a_baseline_does_not_name_apache_kafka() {
+        let (outcomes, circumstances) =
+            ([outcome(&[(Some(1.0), Some(2.0))])], Circumstances { lines: Vec::new() });
+        let report =
+            Report { outcomes: &outcomes, circumstances: &circumstances, floors: &Floors::default() };
+        let text = report.against(Path::new("old"));
+        assert!(
+            text.contains("| 1.00 (1.00–1.00) | 2.00 (2.00–2.00) | 0.50") && text.contains("no answer"),
+            "{text}"
+        );
+        assert!(!text.contains("Kafka"), "{text}");
     }
 
     #[test]

@@ -102,7 +102,7 @@ enum Warm {
 impl Warm {
     fn start(kind: Kind, work: Work, setup: &Setup) -> io::Result<Self> {
         let mut server = match work {
-            Work::Replicated(_) => return Nodes::start(kind, &setup.registry).map(Self::Cluster),
+            Work::Replicated(_) => return Nodes::start(kind, setup).map(Self::Cluster),
             Work::Sustained(_) => Server::new(kind, setup)?.with_properties(&sustained::PROPERTIES),
             Work::Load(_) if kind != Kind::Kfake => {
                 Server::new(kind, setup)?.with_properties(&[PROMPT_DELETION]).with_secured_listener()?
@@ -192,15 +192,15 @@ impl Runner {
         match workload.work {
             work @ (Work::Load(_) | Work::Sustained(_) | Work::Replicated(_)) => {
                 for kind in self.kinds(workload).into_iter().rev() {
-                    let warmed = if kind == Kind::Kafka {
-                        self.keep_warm(kind, work).map(|()| self.compile(work))
-                    } else if self.scale.klamm_only {
+                    let warmed = if !self.has_peers() {
                         // Replaces the warm-up cycles.
                         self.on_warm_broker(kind, work, self.scale.warm_up(), 0).map(drop)
+                    } else if kind == Kind::Kafka {
+                        self.keep_warm(kind, work).map(|()| self.compile(work))
                     } else {
                         self.keep_warm(kind, work)
                     };
-                    outcome.errors.extend(warmed.err().map(|error| failed(kind, &error)));
+                    outcome.errors.extend(warmed.err().map(|error| self.failed(kind, &error)));
                 }
                 self.rounds(&mut outcome, |runner, kind, _| {
                     runner.on_warm_broker(kind, work, runner.scale, settled_bytes)
@@ -225,14 +225,27 @@ impl Runner {
         outcome
     }
 
+    /// False if only binaries of klamm run.
+    fn has_peers(&self) -> bool {
+        !self.scale.klamm_only && self.setup.baseline.is_none()
+    }
+
+    fn failed(&self, kind: Kind, error: &io::Error) -> String {
+        let is_baseline = kind == Kind::Kafka && self.setup.baseline.is_some();
+        format!("{}: {error}", if is_baseline { "baseline" } else { kind.name() })
+    }
+
     /// Brokers that take part in a workload.
     fn kinds(&self, workload: &Workload) -> Vec<Kind> {
         let has_kafka = match workload.work {
-            Work::Life(life) => self.scale.full || !life.is_long_for_kafka(),
+            Work::Life(life) => self.scale.full || !self.has_peers() || !life.is_long_for_kafka(),
             Work::Cluster { .. } | Work::SlowDisk { .. } => false,
             Work::Load(_) | Work::Sustained(_) | Work::Replicated(_) => true,
         };
-        let peers = [(Kind::Kafka, has_kafka), (Kind::Kfake, !workload.kfake_figures().is_empty())];
+        let peers = [
+            (Kind::Kafka, has_kafka),
+            (Kind::Kfake, self.has_peers() && !workload.kfake_figures().is_empty()),
+        ];
         let peers = peers.into_iter().filter(|(_, takes_part)| *takes_part && !self.scale.klamm_only);
         std::iter::once(Kind::Klamm).chain(peers.map(|(kind, _)| kind)).collect()
     }
@@ -258,7 +271,7 @@ impl Runner {
             for kind in kinds {
                 match disturbance::calmest(repeats, || disturbance::watched(|| turn(self, kind, number))) {
                     Ok(sample) => round[kind as usize] = Some(sample),
-                    Err(error) => outcome.errors.push(failed(kind, &error)),
+                    Err(error) => outcome.errors.push(self.failed(kind, &error)),
                 }
             }
             if outcome.errors.is_empty() {
@@ -293,7 +306,7 @@ impl Runner {
                         break;
                     }
                 }
-                Err(error) => eprintln!("    warm-up: {}", failed(Kind::Kafka, &error)),
+                Err(error) => eprintln!("    warm-up: {}", self.failed(Kind::Kafka, &error)),
             }
         }
         thread::sleep(DELETION_TIME);
@@ -337,7 +350,7 @@ impl Runner {
     fn warm_up(&mut self, kind: Kind, work: Work) -> io::Result<Warm> {
         let warm = Warm::start(kind, work, &self.setup)?;
         // The warm-up run of a sustained workload is longer than all cycles.
-        if kind == Kind::Kfake || self.scale.klamm_only || matches!(work, Work::Sustained(_)) {
+        if kind == Kind::Kfake || !self.has_peers() || matches!(work, Work::Sustained(_)) {
             return Ok(warm);
         }
         // One cycle fills klamm's caches, which count for its memory.
@@ -379,10 +392,6 @@ pub(super) fn check_open_files(workload: &Workload) -> io::Result<()> {
         return Ok(());
     }
     Err(io::Error::other(format!("needs {needed} open files, and the limit is {most} (`ulimit -n`)")))
-}
-
-fn failed(kind: Kind, error: &io::Error) -> String {
-    format!("{}: {error}", kind.name())
 }
 
 /// Limit of a load: this many bytes of values. It fails after [`LOAD_SECONDS`].

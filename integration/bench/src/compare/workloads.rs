@@ -300,7 +300,11 @@ impl Work {
             Self::Load(Load::Requests { .. } | Load::Latency { .. })
             | Self::Replicated(Replicated::Latency { .. } | Replicated::Transactions { .. })
             | Self::Life(
-                Life::Start { .. } | Life::Idle { .. } | Life::LoginFlood { .. } | Life::Partitions { .. },
+                Life::Start { .. }
+                | Life::StartEphemeral
+                | Life::Idle { .. }
+                | Life::LoginFlood { .. }
+                | Life::Partitions { .. },
             ) => SETTLED_BYTES / 4,
             Self::Load(_) | Self::Replicated(_) | Self::Life(_) | Self::Cluster { .. } => SETTLED_BYTES,
         }
@@ -397,6 +401,13 @@ pub enum Life {
         /// Megabytes in the data directory; `None` for an empty directory.
         megabytes: Option<u64>,
     },
+    /// Startup time with a temporary directory.
+    StartEphemeral,
+    /// Memory a minute after a load.
+    AfterLoad {
+        /// Megabytes of values that are written and read.
+        megabytes: u64,
+    },
     /// Idle connections.
     Idle {
         /// Number of them.
@@ -430,6 +441,8 @@ impl Life {
             Self::ProduceAndStop { .. }
             | Self::Cold { .. }
             | Self::Start { .. }
+            | Self::StartEphemeral
+            | Self::AfterLoad { .. }
             | Self::Idle { .. }
             | Self::LoginFlood { .. } => false,
         }
@@ -593,6 +606,8 @@ workloads! {
     "idle" Life quick "a broker that has served one record" Work::Life(Life::Idle { connections: 0 }),
         [own(Figure::Resident, 20.0)];
     "idle-1000" Life quick "1,000 idle connections" Work::Life(Life::Idle { connections: 1_000 }), [];
+    "idle-after-load" Life whole "a minute after 300 MB and 100,000 single records were written and read"
+        Work::Life(Life::AfterLoad { megabytes: 300 }), [own(Figure::Resident, 64.0)];
     "login-flood" Logins whole "1,000 records/s while 64 clients retry a wrong PLAIN password on another listener; only klamm hashes it (SCRAM-SHA-512, 8,192 iterations)"
         Work::Life(Life::LoginFlood { connections: 64 }), [own(Figure::FloodFactor, 2.0)];
     "produce-stop" Produce quick "1 KB, 12 partitions, acks=all: new broker, produce, SIGTERM"
@@ -601,6 +616,7 @@ workloads! {
         Work::Life(Life::Cold { megabytes: 400 }), [at_most(Figure::CpuPerGb, 0.6)];
     "start" Life quick "start in a new directory" Work::Life(Life::Start { megabytes: None }),
         [own(Figure::SpawnToMetadata, 15.0), own(Figure::SpawnToRecord, 150.0)];
+    "start-ephemeral" Life whole "the same with klamm's `--ephemeral`" Work::Life(Life::StartEphemeral), [];
     "start-data" Life whole "start with 500 MB in 12 partitions, after SIGTERM"
         Work::Life(Life::Start { megabytes: Some(500) }), [];
     "partitions-1000" Life whole "1,000 partitions: create, then restart after SIGTERM"
