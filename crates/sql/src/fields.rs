@@ -42,6 +42,8 @@ pub(crate) struct Topic {
     pub named: Option<Vec<String>>,
     /// Why no fields were found.
     pub problem: Option<String>,
+    /// Owns the types of values that may come from several topics.
+    pub merged_shapes: typed_arena::Arena<Shape>,
 }
 
 /// True if the lowercase statement has the name, other than within a word or as a string.

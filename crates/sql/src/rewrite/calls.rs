@@ -6,7 +6,6 @@ use sqlite3_parser::ast::{
 };
 
 use super::compare::Test;
-use super::term::unify;
 use super::{Result, Rewriter, Term, Type, folded, listed, optional, refuse};
 use klamm_schema::value::Shape;
 use klamm_schema::value::time::Kind;
@@ -113,9 +112,9 @@ impl<'a> Rewriter<'a, '_> {
             }
             ("min" | "max", all) => {
                 each(all, ordered);
-                unify(all)
+                self.unify(all)
             }
-            ("coalesce" | "ifnull" | "first_value" | "last_value", all) => unify(all),
+            ("coalesce" | "ifnull" | "first_value" | "last_value", all) => self.unify(all),
             ("nullif", all)
                 if all.iter().any(|term| term.kind.is_packed())
                     && all.iter().all(|term| term.literal.as_deref() != Some("")) =>
@@ -134,7 +133,7 @@ impl<'a> Rewriter<'a, '_> {
                 };
                 let mut results: Vec<_> =
                     (0..count).filter(is_result).map(|index| all[index].clone()).collect();
-                let kind = unify(&mut results);
+                let kind = self.unify(&mut results);
                 each(all, Term::native);
                 (0..count).filter(is_result).zip(results).for_each(|(index, result)| all[index] = result);
                 kind

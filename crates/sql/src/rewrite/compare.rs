@@ -48,7 +48,11 @@ impl<'a> Rewriter<'a, '_> {
             };
             self.done.warnings.extend(unknown.map(warning));
         }
-        self.question_envelope_keys(terms);
+        self.question_envelope_keys(&Vec::from_iter(&*terms));
+        let has_clock = |text: &String| text.contains(':') && Kind::Utc.parse(text).is_some();
+        if test == Test::Order && terms.iter().filter_map(|term| term.literal.as_ref()).any(has_clock) {
+            terms.iter_mut().for_each(|term| self.recognize_time(term));
+        }
         let mut known: Vec<_> = terms.iter_mut().filter(|term| term.kind != Type::Null).collect();
         if known.len() > 1 {
             unquote(&mut known)?;
@@ -59,16 +63,15 @@ impl<'a> Rewriter<'a, '_> {
         Ok(())
     }
 
-    /// Warns if the whole envelope of a key is compared with a plain value.
-    fn question_envelope_keys(&mut self, terms: &[Term<'_>]) {
-        let is_envelope =
-            |term: &&Term<'_>| matches!(term.kind, Type::Key(shape) if Envelope::payload_in(shape).is_some());
-        let is_plain = |term: &Term<'_>| {
-            !is_envelope(&term)
-                && term.kind != Type::Null
-                && !term.literal.as_ref().is_some_and(|text| text.starts_with('{'))
+    /// Warns if the whole envelope of a key is compared with anything but an envelope of its schema.
+    pub(super) fn question_envelope_keys(&mut self, terms: &[&Term<'_>]) {
+        let is_envelope = |term: &&&Term<'_>| matches!(term.kind, Type::Key(shape) if Envelope::payload_in(shape).is_some());
+        let Some(key) = terms.iter().find(is_envelope) else { return };
+        let differs = |term: &&Term<'_>| {
+            ![key.kind, Type::Null].contains(&term.kind)
+                && term.literal.as_deref().and_then(Envelope::split).is_none()
         };
-        if let Some(key) = terms.iter().find(is_envelope).filter(|_| terms.iter().any(is_plain)) {
+        if terms.iter().any(differs) {
             let warning = format!(
                 "{0} is a whole Connect envelope: compare {0}->>'payload', or a field as in {0}->>'id'",
                 key.sql
@@ -151,6 +154,14 @@ impl<'a> Rewriter<'a, '_> {
             (None, None) => matches!(term.kind, Type::Key(_)),
         };
         terms.iter().any(is_number) && terms.iter().any(has_digits)
+    }
+
+    /// Types a field without a schema as a time if its first values are ISO 8601 text.
+    pub(super) fn recognize_time(&self, term: &mut Term<'_>) {
+        let are_times = format!("min(typeof(klamm_try_time(one, {}, 0)) = 'blob')", Kind::Utc as u8);
+        if term.kind == Type::Unknown && self.sample(term, &are_times) == Some(true) {
+            term.kind = Type::DateText;
+        }
     }
 
     /// `None` if there are no values to look at.

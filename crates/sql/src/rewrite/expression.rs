@@ -4,7 +4,6 @@ use sqlite3_parser::ast::{self, Expr, Literal, Operator, TypeSize, UnaryOperator
 
 use super::compare::Test;
 use super::narrow::integer;
-use super::term::unify;
 use super::{Result, Rewriter, Term, Type, listed, optional, refuse, unquoted, verbatim};
 use klamm_schema::value::decimal;
 use klamm_schema::value::time::{Kind, Temporal};
@@ -218,7 +217,7 @@ impl<'a> Rewriter<'a, '_> {
             self.terms(tests)?.iter().map(Term::native).collect()
         };
         let mut results = self.terms(branches.iter().map(|(_, result)| result).chain(otherwise))?;
-        let kind = unify(&mut results);
+        let kind = self.unify(&mut results);
         let mut sql = format!("CASE {}", base.map(|_| tests.remove(0).sql).unwrap_or_default());
         sql.extend(
             tests

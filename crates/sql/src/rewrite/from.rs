@@ -232,6 +232,7 @@ impl<'a> Rewriter<'a, '_> {
                 else {
                     continue;
                 };
+                self.question_envelope_keys(&[other, term]);
                 let (one, another) = (self.class(other.usable()?), self.class(term.usable()?));
                 if one != another
                     && (one.and(another).is_some() || term.kind.is_packed() || other.kind.is_packed())

@@ -11,6 +11,7 @@ pub mod narrow;
 mod path;
 mod select;
 mod term;
+mod unify;
 
 use std::collections::BTreeSet;
 use std::fmt;

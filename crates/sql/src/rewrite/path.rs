@@ -70,26 +70,36 @@ impl<'a> Rewriter<'a, '_> {
     }
 
     pub(super) fn follow(&mut self, json: &Term<'a>, path: &Term<'a>) -> Result<Target<'a>> {
-        let mut target = Target { path: path.native(), shape: &Shape::Any, is_labelled: false, part: None };
         let (declared, steps) = (json.kind.shape(), steps(path));
         let is_of_payload = match steps.as_deref() {
             Some([Step::Name(first), ..]) => !Envelope::MEMBERS.contains(&first.as_str()),
             other => other.is_none(),
         };
+        let payload = declared.and_then(Envelope::payload_in).filter(|_| is_of_payload);
         let is_uniform = self.topics.iter().all(|topic| topic.shapes.is_partly_enveloped == [false; 2]);
-        let payload = declared
-            .and_then(Envelope::payload_in)
-            .filter(|_| is_of_payload && is_uniform && steps.is_some());
-        if is_of_payload && payload.is_none() && self.may_be_envelope(declared) {
+        let is_wrapped = payload.is_some() && is_uniform && steps.is_some();
+        let mut target = Target { path: path.native(), shape: &Shape::Any, is_labelled: false, part: None };
+        if let Some((shape, steps)) = payload.or(declared).zip(steps) {
+            target = self.walk(json, Target { shape, ..target }, steps, is_wrapped)?;
+        }
+        if is_of_payload && !is_wrapped && self.may_be_envelope(declared) {
             // Only each row can tell.
             target.path =
                 Term::new(format!("klamm_path({}, {})", json.native().sql, target.path.sql), Type::Text);
-            return Ok(target);
         }
-        let (Some(shape), Some(steps)) = (payload.or(declared), steps) else { return Ok(target) };
-        let mut is_changed = payload.is_some();
-        let mut plain = String::from(if is_changed { "$.payload" } else { "$" });
-        target.shape = shape;
+        Ok(target)
+    }
+
+    /// Moves the target from its shape along the steps. With `is_wrapped`, that shape is the payload of an envelope.
+    fn walk(
+        &mut self,
+        json: &Term<'a>,
+        mut target: Target<'a>,
+        steps: Vec<Step>,
+        is_wrapped: bool,
+    ) -> Result<Target<'a>> {
+        let mut is_changed = is_wrapped;
+        let mut plain = String::from(if is_wrapped { "$.payload" } else { "$" });
         for step in steps {
             let (shape, fields) = (target.shape, target.shape.fields());
             target.is_labelled = false;
@@ -126,14 +136,14 @@ impl<'a> Rewriter<'a, '_> {
                 (None, Shape::Decimal(_) | Shape::Time(_)) => {
                     return refuse(format!(
                         "the path {} leads into a decimal or a time: remove '{name}'",
-                        path.sql
+                        target.path.sql
                     ));
                 }
                 (None, _) => {
                     let names: Vec<_> = fields.iter().take(10).map(|field| field.name.as_str()).collect();
                     let warning = format!(
                         "the records' schemas have no field '{name}' at the path {}, but {names:?}",
-                        path.sql
+                        target.path.sql
                     );
                     self.done
                         .warnings

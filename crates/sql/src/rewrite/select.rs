@@ -5,7 +5,6 @@ use std::fmt;
 use sqlite3_parser::ast::{CompoundOperator, Expr, Materialized, OneSelect, ResultColumn, Select, With};
 
 use super::from::{Columns, Common, Scope, alias, reference};
-use super::term::unify;
 use super::{Result, Rewriter, Term, Type, folded, listed, narrow, optional, refuse, verbatim};
 use crate::database::quoted;
 
@@ -59,7 +58,7 @@ impl<'a> Query<'a> {
     }
 
     /// Converts the terms that the arms have for each column.
-    fn convert(mut self, convert: fn(&mut [Term<'a>]) -> Type<'a>) -> Result<Self> {
+    fn convert(mut self, convert: impl Fn(&mut [Term<'a>]) -> Type<'a>) -> Result<Self> {
         for index in 0..self.arms[0].outputs.len() {
             let mut terms: Vec<_> =
                 self.arms.iter().filter_map(|arm| Some(arm.outputs.get(index)?.term.clone())).collect();
@@ -122,13 +121,21 @@ impl<'a> Rewriter<'a, '_> {
         self.commons.truncate(outer);
         let compares =
             select.body.compounds.iter().flatten().any(|next| next.operator != CompoundOperator::UnionAll);
+        for index in (0..arms[0].outputs.len()).filter(|_| compares) {
+            let terms = arms.iter().filter_map(|arm| Some(&arm.outputs.get(index)?.term));
+            self.question_envelope_keys(&Vec::from_iter(terms));
+        }
         let is_mixed = |index: &usize| {
             let terms = arms.iter().filter_map(|arm| Some(&arm.outputs.get(*index)?.term));
             (compares || is_nested && parts.len() > 1) && self.are_mixed(&Vec::from_iter(terms))
         };
         let mixed: Vec<_> = (0..arms[0].outputs.len()).filter(is_mixed).collect();
         arms.last_mut().into_iter().for_each(|last| last.after += &after);
-        let mut query = if arms.len() == 1 { Query { arms } } else { Query { arms }.convert(unify)? };
+        let mut query = if arms.len() == 1 {
+            Query { arms }
+        } else {
+            Query { arms }.convert(|terms| self.unify(terms))?
+        };
         for index in mixed {
             let term = &mut query.arms[0].outputs[index].term;
             term.mixed_column = Some(index + 1);

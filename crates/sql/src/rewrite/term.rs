@@ -242,49 +242,6 @@ impl<'a> Term<'a> {
     }
 }
 
-/// Converts the alternatives of one value, as in `CASE` or `UNION`, to a common type.
-pub fn unify<'a>(terms: &mut [Term<'a>]) -> Type<'a> {
-    let mut known: Vec<_> = terms.iter_mut().filter(|term| term.kind != Type::Null).collect();
-    let Some(first) = known.first().map(|term| term.kind) else { return Type::Null };
-    if known.iter().all(|term| term.kind == first) {
-        return first;
-    }
-    let is_number = |kind| {
-        matches!(kind, Type::Number | Type::Decimal(_) | Type::Epoch(_) | Type::Time { has_ticks: true, .. })
-    };
-    let finest = known.iter().filter_map(|term| term.kind.time()).min_by_key(|time| time.tick());
-    if let Some(time) = finest
-        && known.iter().all(|term| is_time(term, time.kind))
-    {
-        let has_clock = |term: &&mut Term<'_>| {
-            term.kind.time().is_none() && term.literal.as_ref().is_none_or(|text| time.parse(text).is_err())
-        };
-        // A date would hide the time of day of another alternative.
-        if time.kind != Kind::Date || !known.iter().any(has_clock) {
-            let has_ticks = known.iter().all(|term| {
-                term.kind == Type::Epoch(time) || term.kind == Type::Time { time, has_ticks: true }
-            });
-            known.iter_mut().for_each(|term| **term = term.time(time.kind, None));
-            return Type::Time { time, has_ticks };
-        }
-    }
-    if known.iter().all(|term| is_number(term.kind)) {
-        known
-            .iter_mut()
-            .for_each(|term| **term = term.kind.time().map_or_else(|| term.clone(), |time| term.ticks(time)));
-        if known.iter().any(|term| term.kind.is_packed()) {
-            known.iter_mut().for_each(|term| **term = term.decimal());
-        }
-        return known.iter().filter_map(|term| term.kind.scale()).max().map_or(Type::Number, Type::Decimal);
-    }
-    let are_dates = known.iter().all(|term| is_time(term, Kind::Utc) && !matches!(term.kind, Type::Epoch(_)));
-    let json = known.iter().find(|term| matches!(term.kind, Type::Json(_))).map(|term| term.kind);
-    known.iter_mut().for_each(|term| **term = term.native());
-    let fallback = if are_dates { Type::DateText } else { Type::Unknown };
-    json.filter(|json| known.iter().all(|term| term.kind == *json || term.literal.is_some()))
-        .unwrap_or(fallback)
-}
-
 /// True for a time that is comparable with this kind.
 pub fn is_time(term: &Term<'_>, kind: Kind) -> bool {
     let own = if let Type::Epoch(time) | Type::Time { time, .. } = term.kind {

@@ -25,7 +25,14 @@ fn topics() -> Batches {
     ]
     .map(wrap);
     let ends = [r#"{"at":"infinity"}"#, r#"{"at":"2026-01-01T00:00:00Z"}"#, "null"].map(wrap);
-    let plain = [r#"{"id":"1","n":0.1,"s":"a"}"#, r#"{"id":"2","n":0.2,"s":"b"}"#].map(str::to_owned);
+    let plain = [
+        r#"{"id":"1","n":0.1,"s":"a","at":"2026-01-01T00:00:00Z"}"#,
+        r#"{"id":"2","n":0.2,"s":"b","at":"2026-01-01T09:00:00Z"}"#,
+    ]
+    .map(str::to_owned);
+    let renamed = typed
+        .clone()
+        .map(|value| value.replacen('{', r#"{"name":"other","#, 2).replacen(r#""name":"other","#, "", 1));
     let keyed = |values: &[String]| {
         batch(
             &values
@@ -35,7 +42,7 @@ fn topics() -> Batches {
                 .collect::<Vec<_>>(),
         )
     };
-    vec![("t", 0, keyed(&typed)), ("e", 0, keyed(&ends)), ("j", 0, keyed(&plain))]
+    vec![("t", 0, keyed(&typed)), ("e", 0, keyed(&ends)), ("j", 0, keyed(&plain)), ("u", 0, keyed(&renamed))]
 }
 
 #[tokio::test]
@@ -58,6 +65,16 @@ async fn values_keep_their_meaning() {
             "9|3",
         ),
         ("select sum(json(value)->>'id'), sum(json_extract(value, '$.' || 'id')) from t", "6|6"),
+        (
+            "select count(*), sum(value->>'amount' * 3 = 0.3) from (select value from t union all select value from u) where value->>'at' < '2026-01-01 00:30'",
+            "4|2",
+        ),
+        (
+            "select count(*) from (select value from t union all select value from j) where value->>'at' < '2026-01-01 00:30'",
+            "3",
+        ),
+        ("select count(*) from (select at from t intersect select at from j)", "1"),
+        ("select s from j where at < '2026-01-01 08:00'", "a"),
         ("select count(*), sum(n) from (select key, 1 n from j union all select id, 2 from t)", "5|8"),
         ("select min(key) from j union all select min(id) from t", "1 1"),
         ("select id from t except select cast(key as integer) from j", "3"),
@@ -321,6 +338,8 @@ async fn a_topic_with_envelopes_and_plain_objects_is_reported() {
     for (sql, expected, warnings) in [
         ("select sum(n) from t", "1", 1),
         ("select sum(value->>'n') from t", "3", 0),
+        ("select count(*) from t a join t b on a.value_text = b.value_text", "2", 0),
+        ("select count(*) from (select value_text from t intersect select '{}')", "0", 1),
         ("select 1 from t where value_text = 1 or true", "1", 1),
     ] {
         let table = run(sql, values(&[wrapped, br#"{"n":2}"#])).await;
