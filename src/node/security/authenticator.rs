@@ -178,7 +178,7 @@ impl Attempt {
         let mut output = input.run(&mut self.authentication, Thread::Request);
         if let Some(claim) = output.needs_pool {
             // Only the first step of a mechanism looks at credentials, so a new exchange repeats it.
-            let mechanism = self.mechanism();
+            let (mechanism, message) = (self.mechanism(), input.token.clone());
             let work = move || {
                 let mut authentication = Authentication::new(mechanism);
                 let output = input.run(&mut authentication, Thread::Pool);
@@ -195,7 +195,7 @@ impl Attempt {
                 ))
             };
             (self.authentication, output) =
-                broker.logins.pool.run(self.peer, claim, work).await.ok_or_else(overloaded)?;
+                broker.logins.pool.run(self.peer, (claim, &message), work).await.ok_or_else(overloaded)?;
         }
         self.is_premature |= output.used_metadata && !is_loaded;
         Ok(output.result)

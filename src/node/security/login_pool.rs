@@ -2,8 +2,12 @@
 //!
 //! Anybody who reaches a listener can ask for this work, so it is bounded in four ways: few threads, a low priority, a
 //! bounded queue in which addresses and their users take turns, and a pause for an address after each failure.
+//!
+//! A client that retries a refused password waits behind the same user's other logins. Only refusals affect the order: a
+//! shortcut for known correct passwords would let anybody test guesses without paying for their hashes.
 
 use std::collections::VecDeque;
+use std::hash::{BuildHasher as _, RandomState};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::thread;
@@ -21,16 +25,23 @@ const PAUSE_MAX: Duration = Duration::from_millis(50);
 /// Longest delay of one hash by yielding. On a saturated machine, each yield costs a time slice.
 const YIELDED_MAX: Duration = Duration::from_millis(10);
 
+/// Number of refused messages that are remembered for an address.
+const REFUSED_MAX: usize = 16;
+
 /// Work that returns false if the client has proven nothing.
 type Job = Box<dyn FnOnce() -> bool + Send>;
 
 /// Hash of the name or token that a client has presented.
 pub(super) type Claim = u64;
 
+/// Keyed hash of a client's whole message, with its password.
+type Fingerprint = u64;
+
 /// Pool whose threads exist only while there is work.
 pub(super) struct LoginPool {
     shared: Arc<Shared>,
     threads_max: usize,
+    key: RandomState,
 }
 
 #[derive(Default)]
@@ -43,7 +54,7 @@ struct Shared {
 impl Default for LoginPool {
     fn default() -> Self {
         let cores = thread::available_parallelism().map_or(1, usize::from);
-        Self { shared: Arc::default(), threads_max: (cores / 4).max(1) }
+        Self { shared: Arc::default(), threads_max: (cores / 4).max(1), key: RandomState::new() }
     }
 }
 
@@ -53,7 +64,7 @@ impl LoginPool {
     pub(super) async fn run<T: Send + 'static>(
         &self,
         address: IpAddr,
-        claim: Claim,
+        (claim, message): (Claim, &[u8]),
         work: impl FnOnce() -> (T, bool) + Send + 'static,
     ) -> Option<T> {
         let (sender, result) = oneshot::channel();
@@ -65,11 +76,11 @@ impl LoginPool {
             let _ = sender.send(value);
             is_proven
         };
-        self.submit(address, claim, Box::new(job));
+        self.submit(address, claim, (self.key.hash_one(message), Box::new(job)));
         result.await.ok()
     }
 
-    fn submit(&self, address: IpAddr, claim: Claim, job: Job) {
+    fn submit(&self, address: IpAddr, claim: Claim, job: (Fingerprint, Job)) {
         let mut state = self.shared.state.lock();
         let (queue, threads) = &mut *state;
         queue.push(network(address), claim, job);
@@ -92,14 +103,14 @@ impl Shared {
         let mut state = self.state.lock();
         loop {
             match state.0.pop(Instant::now()) {
-                Next::Job(address, job) => {
+                Next::Job(address, (fingerprint, job)) => {
                     drop(state);
                     let began = Instant::now();
                     let is_proven = job();
                     let pause = (began.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
                     state = self.state.lock();
                     if !is_proven {
-                        state.0.lane(address).paused_until = Some(Instant::now() + pause);
+                        state.0.lane(address).refuse(fingerprint, Instant::now() + pause);
                     }
                 }
                 Next::PausedUntil(end) => {
@@ -141,8 +152,10 @@ struct Queue<T>(VecDeque<Lane<T>>);
 struct Lane<T> {
     address: IpAddr,
     /// Jobs by claim, none without jobs. A misconfigured application does not hold up others behind the same NAT.
-    jobs: VecDeque<(Claim, VecDeque<T>)>,
+    jobs: VecDeque<(Claim, VecDeque<(Fingerprint, T)>)>,
     paused_until: Option<Instant>,
+    /// Newest first.
+    refused: VecDeque<Fingerprint>,
 }
 
 impl<T> Lane<T> {
@@ -150,16 +163,24 @@ impl<T> Lane<T> {
         self.jobs.iter().map(|(_, jobs)| jobs.len()).sum()
     }
 
-    fn push(&mut self, claim: Claim, job: T) {
+    fn push(&mut self, claim: Claim, job: (Fingerprint, T)) {
         match self.jobs.iter_mut().find(|(known, _)| *known == claim) {
             Some((_, jobs)) => jobs.push_back(job),
             None => self.jobs.push_back((claim, [job].into())),
         }
     }
 
-    fn pop(&mut self) -> Option<T> {
+    fn refuse(&mut self, fingerprint: Fingerprint, paused_until: Instant) {
+        self.paused_until = Some(paused_until);
+        self.refused.retain(|earlier| *earlier != fingerprint);
+        self.refused.push_front(fingerprint);
+        self.refused.truncate(REFUSED_MAX);
+    }
+
+    fn pop(&mut self) -> Option<(Fingerprint, T)> {
         let (claim, mut jobs) = self.jobs.pop_front()?;
-        let job = jobs.pop_front();
+        let new = jobs.iter().position(|(fingerprint, _)| !self.refused.contains(fingerprint));
+        let job = jobs.remove(new.unwrap_or(0));
         if !jobs.is_empty() {
             self.jobs.push_back((claim, jobs));
         }
@@ -176,7 +197,7 @@ impl<T> Lane<T> {
 
 #[derive(Debug, PartialEq, Eq)]
 enum Next<T> {
-    Job(IpAddr, T),
+    Job(IpAddr, (Fingerprint, T)),
     PausedUntil(Instant),
     Empty,
 }
@@ -190,14 +211,19 @@ impl<T> Default for Queue<T> {
 impl<T> Queue<T> {
     fn lane(&mut self, address: IpAddr) -> &mut Lane<T> {
         let position = self.0.iter().position(|lane| lane.address == address).unwrap_or_else(|| {
-            self.0.push_back(Lane { address, jobs: VecDeque::new(), paused_until: None });
+            self.0.push_back(Lane {
+                address,
+                jobs: VecDeque::new(),
+                paused_until: None,
+                refused: VecDeque::new(),
+            });
             self.0.len() - 1
         });
         &mut self.0[position]
     }
 
     /// Adds a job. A full queue drops the newest job of the address and claim that have the most.
-    fn push(&mut self, address: IpAddr, claim: Claim, job: T) {
+    fn push(&mut self, address: IpAddr, claim: Claim, job: (Fingerprint, T)) {
         self.lane(address).push(claim, job);
         if self.0.iter().map(Lane::len).sum::<usize>() > QUEUED_MAX {
             if let Some(longest) = self.0.iter_mut().max_by_key(|lane| lane.len()) {
@@ -244,12 +270,12 @@ mod tests {
     #[test]
     fn a_flood_from_one_address_neither_delays_nor_displaces_another() {
         let (mut queue, now) = (Queue::default(), Instant::now());
-        (0..2 * QUEUED_MAX).for_each(|job| queue.push(address(1), 0, job));
-        queue.push(address(2), 0, 7);
-        assert_eq!(queue.pop(now), Next::Job(address(1), 0));
-        assert_eq!(queue.pop(now), Next::Job(address(2), 7));
+        (0..2 * QUEUED_MAX).for_each(|job| queue.push(address(1), 0, (0, job)));
+        queue.push(address(2), 0, (0, 7));
+        assert_eq!(queue.pop(now), Next::Job(address(1), (0, 0)));
+        assert_eq!(queue.pop(now), Next::Job(address(2), (0, 7)));
         for job in 1..QUEUED_MAX - 1 {
-            assert_eq!(queue.pop(now), Next::Job(address(1), job));
+            assert_eq!(queue.pop(now), Next::Job(address(1), (0, job)));
         }
         assert_eq!(queue.pop(now), Next::Empty);
         assert!(queue.0.is_empty());
@@ -258,9 +284,25 @@ mod tests {
     #[test]
     fn a_flood_as_one_user_neither_delays_nor_displaces_another_at_its_address() {
         let (mut queue, now) = (Queue::default(), Instant::now());
-        (0..2 * QUEUED_MAX).for_each(|job| queue.push(address(1), 1, job));
-        queue.push(address(1), 2, 7);
-        assert_eq!([(); 3].map(|()| queue.pop(now)), [0, 7, 1].map(|job| Next::Job(address(1), job)));
+        (0..2 * QUEUED_MAX).for_each(|job| queue.push(address(1), 1, (0, job)));
+        queue.push(address(1), 2, (0, 7));
+        assert_eq!([(); 3].map(|()| queue.pop(now)), [0, 7, 1].map(|job| Next::Job(address(1), (0, job))));
+    }
+
+    #[test]
+    fn retries_of_a_refused_password_wait_behind_the_other_logins_of_their_user() {
+        let (mut queue, now, [wrong, right]) = (Queue::default(), Instant::now(), [1, 2]);
+        for job in [(wrong, 'a'), (wrong, 'b'), (right, 'c'), (wrong, 'd'), (right, 'e')] {
+            queue.push(address(1), 0, job);
+        }
+        let mut order = String::new();
+        while let Next::Job(address, (fingerprint, job)) = queue.pop(now) {
+            order.push(job);
+            if fingerprint == wrong {
+                queue.lane(address).refuse(wrong, now);
+            }
+        }
+        assert_eq!(order, "acebd");
     }
 
     #[test]
@@ -269,11 +311,11 @@ mod tests {
         let end = now + PAUSE_MAX;
         queue.lane(address(1)).paused_until = Some(end);
         assert_eq!(queue.pop(now), Next::Empty);
-        queue.push(address(1), 0, 1);
-        queue.push(address(2), 0, 2);
-        assert_eq!(queue.pop(now), Next::Job(address(2), 2));
+        queue.push(address(1), 0, (0, 1));
+        queue.push(address(2), 0, (0, 2));
+        assert_eq!(queue.pop(now), Next::Job(address(2), (0, 2)));
         assert_eq!(queue.pop(now), Next::PausedUntil(end));
-        assert_eq!(queue.pop(end), Next::Job(address(1), 1));
+        assert_eq!(queue.pop(end), Next::Job(address(1), (0, 1)));
     }
 
     #[test]
@@ -286,19 +328,20 @@ mod tests {
 
     #[tokio::test]
     async fn work_runs_on_another_thread_and_is_refused_when_the_queue_is_full() {
-        let pool = LoginPool { shared: Arc::default(), threads_max: 1 };
+        let pool = LoginPool { threads_max: 1, ..LoginPool::default() };
         let ((began, has_begun), (release, released)) = (mpsc::channel(), mpsc::channel::<()>());
-        let mut first = Box::pin(pool.run(address(1), 0, move || {
+        let mut first = Box::pin(pool.run(address(1), (0, b""), move || {
             began.send(()).expect("the test waits");
             let _ = released.recv();
             (thread::current().name().map(str::to_owned), true)
         }));
         assert_eq!((&mut first).now_or_never(), None);
         has_begun.recv().expect("the job begins");
-        let mut queued: Vec<_> =
-            (0..QUEUED_MAX).map(|job| Box::pin(pool.run(address(1), 0, move || (job, true)))).collect();
+        let mut queued: Vec<_> = (0..QUEUED_MAX)
+            .map(|job| Box::pin(pool.run(address(1), (0, b""), move || (job, true))))
+            .collect();
         assert!(queued.iter_mut().all(|job| job.now_or_never().is_none()));
-        assert_eq!(pool.run(address(1), 0, || ((), true)).await, None);
+        assert_eq!(pool.run(address(1), (0, b""), || ((), true)).await, None);
         drop(release);
         assert_eq!(first.await, Some(Some("klamm-login".to_owned())));
         for (job, result) in queued.into_iter().enumerate() {
