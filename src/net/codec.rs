@@ -1,16 +1,23 @@
 //! Framing: a length of four bytes, then that many bytes.
 
 use std::io;
+use std::mem::MaybeUninit;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, Bytes, BytesMut};
+use tokio::io::{AsyncRead, ReadBuf};
 use tokio_util::codec::Decoder;
+use tokio_util::io::poll_read_buf;
 
 /// Memory reserved for a frame before its bytes arrive. A client that sends only a length must not cost much.
 const RESERVE_BYTES_MAX: usize = 1024 * 1024;
 
-/// Read buffers above this size are released after a frame: an idle connection must not keep the memory of its
-/// largest request.
+/// Read buffers above this size are released after a frame, even if they hold the start of the next one.
 const KEPT_BUFFER_BYTES_MAX: usize = 64 * 1024;
+
+/// Size of a read between frames. It holds several small requests.
+const FIRST_READ_BYTES: usize = 2048;
 
 /// Event of a decoder.
 #[derive(Debug, PartialEq, Eq)]
@@ -83,19 +90,47 @@ impl Decoder for FrameCodec {
         }
         self.announced = None;
         let frame = source.split_to(length).freeze();
-        if length > KEPT_BUFFER_BYTES_MAX {
+        // The frame can be modified in place only if nothing else refers to its memory.
+        if source.is_empty() || length > KEPT_BUFFER_BYTES_MAX {
             *source = BytesMut::from(&source[..]);
         }
         Ok(Some(Inbound::Frame(frame)))
     }
+}
 
-    /// The end of the stream within a frame is not an error: a client that closes does not expect a response.
-    fn decode_eof(&mut self, source: &mut BytesMut) -> Result<Option<Inbound>, FrameError> {
-        let item = self.decode(source)?;
-        if item.is_none() {
-            source.clear();
+/// Reader of frames. Unlike `FramedRead`, it has no buffer while the connection is idle.
+pub(super) struct Frames<R> {
+    pub(super) reader: R,
+    /// Bytes that were read, but not decoded.
+    pub(super) buffer: BytesMut,
+    codec: FrameCodec,
+}
+
+impl<R: AsyncRead + Unpin> Frames<R> {
+    pub(super) fn new(reader: R, codec: FrameCodec) -> Self {
+        Self { reader, buffer: BytesMut::new(), codec }
+    }
+
+    /// `None` at the end of the stream, also within a frame: a client that closes does not expect a response.
+    pub(super) fn poll_next(&mut self, task: &mut Context<'_>) -> Poll<Result<Option<Inbound>, FrameError>> {
+        loop {
+            if let Some(inbound) = self.codec.decode(&mut self.buffer)? {
+                return Poll::Ready(Ok(Some(inbound)));
+            }
+            let reader = Pin::new(&mut self.reader);
+            let bytes = if self.codec.announced.is_some() {
+                ready!(poll_read_buf(reader, task, &mut self.buffer))?
+            } else {
+                let mut stack = [MaybeUninit::uninit(); FIRST_READ_BYTES];
+                let mut read = ReadBuf::uninit(&mut stack);
+                ready!(reader.poll_read(task, &mut read))?;
+                self.buffer.extend_from_slice(read.filled());
+                read.filled().len()
+            };
+            if bytes == 0 {
+                return Poll::Ready(Ok(None));
+            }
         }
-        Ok(item)
     }
 }
 
@@ -121,6 +156,37 @@ mod tests {
                 }
             }
             assert_eq!(frames, [&b"abc"[..], b"d"]);
+        }
+    }
+
+    #[tokio::test]
+    async fn an_idle_reader_has_no_buffer_and_a_partial_frame_ends_the_stream() {
+        use tokio::io::AsyncWriteExt as _;
+        let (mut client, server) = tokio::io::duplex(1 << 20);
+        let mut frames = Frames::new(server, FrameCodec::new(1 << 20));
+        for sizes in [&[3_u32][..], &[1, 2_039, 2_044, 5, 70_000, 2_048, 9]] {
+            let sent: Vec<_> = sizes
+                .iter()
+                .map(|size| (0..*size).flat_map(u32::to_le_bytes).take(*size as usize).collect::<Vec<_>>())
+                .collect();
+            for (size, frame) in sizes.iter().zip(&sent) {
+                client.write_all(&[&size.to_be_bytes()[..], frame].concat()).await.unwrap();
+            }
+            for frame in sent {
+                for expected in [Inbound::Announced(frame.len()), Inbound::Frame(frame.into())] {
+                    assert_eq!(
+                        std::future::poll_fn(|task| frames.poll_next(task)).await.unwrap(),
+                        Some(expected)
+                    );
+                }
+            }
+            assert!(frames.poll_next(&mut Context::from_waker(std::task::Waker::noop())).is_pending());
+            assert_eq!(frames.buffer.capacity(), 0);
+        }
+        client.write_all(b"\0\0\0\x09abc").await.unwrap();
+        drop(client);
+        for expected in [Some(Inbound::Announced(9)), None] {
+            assert_eq!(std::future::poll_fn(|task| frames.poll_next(task)).await.unwrap(), expected);
         }
     }
 

@@ -12,16 +12,14 @@ use std::task::{self, Poll};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::ApiKey;
 use tokio::io::{AsyncRead, AsyncReadExt as _, DuplexStream};
 use tokio::net::TcpStream;
-use tokio_util::codec::FramedRead;
 use tokio_util::sync::CancellationToken;
 
 use super::admission::TakenMemory;
-use super::codec::{FrameCodec, FrameError, Inbound, other_protocol};
+use super::codec::{FrameCodec, FrameError, Frames, Inbound, other_protocol};
 use super::listener::NetOptions;
 use super::login;
 use super::outbox::{ClientWriter, MeasuredRequest, Outbox};
@@ -42,9 +40,6 @@ use klamm_storage::{Admitted, Source};
 /// (`max.in.flight.requests.per.connection`) or, librdkafka with acks=0, as many as fit. More would use memory and
 /// gain nothing.
 const REQUESTS_IN_FLIGHT_MAX: usize = 64;
-
-/// Memory for reads that a connection always has. It holds several small requests; larger ones get their own.
-const READ_BUFFER_BYTES: usize = 2048;
 
 /// No request is started while more response bytes than this wait to be written.
 const UNWRITTEN_BYTES_MAX: u64 = 1024 * 1024;
@@ -243,7 +238,8 @@ impl Session {
             connection,
             broker,
             options,
-            in_flight: VecDeque::new(),
+            // The default of four would be a tenth of an idle connection's memory.
+            in_flight: VecDeque::with_capacity(1),
             waiting: None,
             outbox: Outbox::new(is_buffered),
             memory: None,
@@ -261,7 +257,7 @@ impl Session {
         mut writer: impl ClientWriter,
     ) -> Result<End, Failure> {
         let codec = FrameCodec::new(self.options.request_bytes_max);
-        let mut frames = FramedRead::with_capacity(reader, codec, READ_BUFFER_BYTES);
+        let mut frames = Frames::new(reader, codec);
         let (clock, metrics) = (self.broker.clock.clone(), Arc::clone(&self.broker.metrics));
         let mut silence = pin!(idle_deadline(&clock, self.connection.active_ms(), self.options.idle_ms_max));
         // The end of this connection, requested by the broker or by the connection quota.
@@ -299,7 +295,7 @@ impl Session {
                         self.start(read, Some(admitted))?;
                     }
                 }
-                frame = frames.next(), if may_read => match frame.transpose()? {
+                frame = std::future::poll_fn(|task| frames.poll_next(task)), if may_read => match frame? {
                     None => {
                         self.reading_ended = Some(End::Client);
                         ending.cancel();
@@ -337,14 +333,14 @@ impl Session {
     async fn reauthenticate(
         &mut self,
         handshake: Request,
-        frames: &mut FramedRead<impl AsyncRead + Unpin, FrameCodec>,
+        frames: &mut Frames<impl AsyncRead + Unpin>,
         writer: &mut impl ClientWriter,
     ) -> bool {
-        let buffered = frames.read_buffer_mut().split();
+        let buffered = frames.buffer.split();
         let mut unread = &buffered[..];
-        let mut stream = tokio::io::join((&mut unread).chain(frames.get_mut()), writer);
+        let mut stream = tokio::io::join((&mut unread).chain(&mut frames.reader), writer);
         let is_renewed = login::log_in(&mut stream, &self.connection, &self.broker, Some(handshake)).await;
-        frames.read_buffer_mut().extend_from_slice(unread);
+        frames.buffer.extend_from_slice(unread);
         is_renewed
     }
 

@@ -93,7 +93,7 @@ pub(super) struct Outbox {
 impl Outbox {
     /// Creates an empty queue for a stream that has to be flushed, or not.
     pub(super) fn new(is_buffered: bool) -> Self {
-        Self { is_buffered, ..Self::default() }
+        Self { is_buffered, unwritten: VecDeque::with_capacity(1), ..Self::default() }
     }
 
     /// True if everything has reached the socket.
