@@ -147,11 +147,15 @@ impl Partition {
     fn cut(&self, inner: &Inner, before: Offset, ops: &mut Ops) -> Result<(), StorageError> {
         let partition = self.id();
         let extent = |base_offset| Key::Extent { partition, base_offset };
-        // The extent that holds the new log start stays as a whole.
-        let kept = match self.shared.store.reader()?.extents(partition, before).next_extent()? {
-            Some((base_offset, _)) if before < inner.stored_end => base_offset.min(before),
-            _ => before,
-        };
+        // The extent that holds the new log start stays as a whole. A search for it passes the deleted extents of all earlier
+        // partitions, so there is none if nothing stays.
+        let mut kept = before;
+        if before < inner.stored_end
+            && let Some((base_offset, _)) =
+                self.shared.store.reader()?.extents(partition, before).next_extent()?
+        {
+            kept = base_offset.min(before);
+        }
         // A rewrite may join extents into one that starts with the first of them.
         let kept = match inner.rewriting {
             Some((first, last)) if first < kept && kept <= last => first,
