@@ -384,41 +384,18 @@ impl Fetcher {
 
     /// Processes a response: appends records, and truncates logs that diverge.
     async fn process(self: &Arc<Self>, state: &mut FetcherState, answer: FetchAnswer) {
-        let (store, backoff_ms) = (self.environment.logs.store(), self.environment.backoff_ms());
+        let store = self.environment.logs.store();
         let (mut appends, mut truncations) = (Vec::new(), Vec::new());
         let mut rest = answer.partitions.into_iter();
         while !rest.as_slice().is_empty() {
             let (count, bytes) = next_turn(rest.as_slice());
             let waits = bytes > if self.is_urgent { URGENT_BYTES_MAX } else { 0 };
             let _admitted = if waits { Some(store.admit_records(Source::Broker, bytes).await) } else { None };
-            let now_ms = self.environment.clock.steady_ms();
-            let mut partitions = self.partitions.lock();
-            for answer in rest.by_ref().take(count) {
-                let key = answer.key;
-                let Some(asked) = state.session.get(&key).map(asked) else { continue };
-                let Some(followed) = partitions.by_key.get_mut(&key) else { continue };
-                state.to_check.push(key);
-                if let Fetched::Error(code) = answer.fetched {
-                    klamm_base::debug!(partition = followed.log.name(), leader = self.leader, %code, "partition fetch failed");
-                    if code == ErrorCode::OffsetMovedToTieredStorage {
-                        self.skip_tiered(key, followed, now_ms);
-                    } else {
-                        followed.errors.record(now_ms, name(code));
-                    }
-                }
-                let view = PartitionLog(&followed.log);
-                match followed.follower.fetched(asked, answer.fetched, &view, now_ms, backoff_ms) {
-                    LogChange::Nothing => {}
-                    LogChange::Append => {
-                        if self.environment.is_throttled(&followed.log) {
-                            self.environment.fetched.record(answer.records.len() as u64, now_ms);
-                        }
-                        appends.extend(followed.append(answer, asked, now_ms, backoff_ms));
-                    }
-                    change @ (LogChange::Truncate(_) | LogChange::ResetTo(_)) => {
-                        truncations.push((key, asked.current_leader_epoch, change));
-                    }
-                }
+            let group = (bytes > 0).then(|| store.group_commit());
+            self.apply(state, rest.by_ref().take(count), &mut appends, &mut truncations);
+            // Waking the writer thread would cost more than a small write.
+            if let Some(mut group) = group.filter(|group| !group.is_large()) {
+                std::future::poll_fn(|task| group.poll_write(task)).await;
             }
         }
         if !truncations.is_empty() {
@@ -431,6 +408,45 @@ impl Fetcher {
                 state.to_check.push(key);
             } else if let Some(followed) = self.partitions.lock().by_key.get_mut(&key) {
                 followed.errors.clear();
+            }
+        }
+    }
+
+    /// Queues the records of partitions for the store, and notes the logs that have to be truncated.
+    fn apply(
+        self: &Arc<Self>,
+        state: &mut FetcherState,
+        answers: impl Iterator<Item = FetchedPartition>,
+        appends: &mut Vec<Appending>,
+        truncations: &mut Vec<(TopicIdPartition, LeaderEpoch, LogChange)>,
+    ) {
+        let (now_ms, backoff_ms) = (self.environment.clock.steady_ms(), self.environment.backoff_ms());
+        let mut partitions = self.partitions.lock();
+        for answer in answers {
+            let key = answer.key;
+            let Some(asked) = state.session.get(&key).map(asked) else { continue };
+            let Some(followed) = partitions.by_key.get_mut(&key) else { continue };
+            state.to_check.push(key);
+            if let Fetched::Error(code) = answer.fetched {
+                klamm_base::debug!(partition = followed.log.name(), leader = self.leader, %code, "partition fetch failed");
+                if code == ErrorCode::OffsetMovedToTieredStorage {
+                    self.skip_tiered(key, followed, now_ms);
+                } else {
+                    followed.errors.record(now_ms, name(code));
+                }
+            }
+            let view = PartitionLog(&followed.log);
+            match followed.follower.fetched(asked, answer.fetched, &view, now_ms, backoff_ms) {
+                LogChange::Nothing => {}
+                LogChange::Append => {
+                    if self.environment.is_throttled(&followed.log) {
+                        self.environment.fetched.record(answer.records.len() as u64, now_ms);
+                    }
+                    appends.extend(followed.append(answer, asked, now_ms, backoff_ms));
+                }
+                change @ (LogChange::Truncate(_) | LogChange::ResetTo(_)) => {
+                    truncations.push((key, asked.current_leader_epoch, change));
+                }
             }
         }
     }
