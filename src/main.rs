@@ -4,6 +4,7 @@ use std::error::Error;
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use klamm::broker::{
     Additions, AdminListen, Broker, DataDirectory, Extension, RegistryListener, Service, Settings, StartError,
@@ -32,6 +33,8 @@ klamm_base::linux_allocator!(mimalloc::MiMalloc);
 /// events, so with tokio's default of 61 the run queue would grow: of a thousand busy connections, some would wait much
 /// longer than others.
 const TASKS_PER_POLL: u32 = 1024;
+
+const PURGE_INTERVAL: Duration = Duration::from_secs(5);
 
 const AFTER_IMPORT: &str = "Start klamm with Kafka's server.properties: its settings, such as retention and the \
                             authorizer, are not in the directories.";
@@ -142,6 +145,17 @@ fn run_command(invocation: Invocation) -> Result<(), Box<dyn Error>> {
 fn calibrate_metrics_clock() {
     // Without the thread, the broker's own recorder does it.
     let _ = std::thread::Builder::new().name("klamm-calibrate".to_owned()).spawn(|| drop(Metrics::new()));
+}
+
+/// mimalloc has no background thread: it returns free memory to the system only after many allocations, or when a thread
+/// exits. An idle broker has neither.
+async fn purge_free_memory() {
+    loop {
+        tokio::time::sleep(PURGE_INTERVAL).await;
+        let _ = std::thread::Builder::new()
+            .name("klamm-purge".to_owned())
+            .spawn(|| drop(std::hint::black_box(Box::new(0_u8))));
+    }
 }
 
 fn block_on<T, E: Into<Box<dyn Error>>>(
@@ -316,6 +330,7 @@ async fn run(settings: Settings, extras: Extras, stopping: CancellationToken) ->
         }
         None => None,
     };
+    tokio::spawn(purge_free_memory());
     let listeners = settings.listeners.clone();
     let lasting_config = matches!(settings.data, DataDirectory::Kept(_)).then(|| settings.config.clone());
     let (mut extension, clock) = (Extension::default(), Clock::system());

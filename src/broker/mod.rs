@@ -230,7 +230,8 @@ impl Broker {
             is_rewound,
             certificates,
         };
-        let store = Store::open_in(&data, &options, memory)?;
+        let open = if temporary.is_some() { Store::open_temporary } else { Store::open_in };
+        let store = open(&data, &options, memory)?;
         let remote = remote.map(|remote| remote.open(&environment.clock)).transpose()?;
         let address = endpoints.address.clone();
         let handles = components::open(store, &config, endpoints, environment).await?;
@@ -289,6 +290,7 @@ impl Broker {
         tasks::run_cleaner(&handles, &tasks);
         upkeep::run_token_expiry(&handles, &config, &tasks);
         upkeep::run_metrics_upkeep(&handles, &tasks);
+        upkeep::run_cache_expiry(&handles, &tasks);
         tasks::run_broker_checks(&handles, &tasks);
         tasks::run_leaderless_reports(&handles, &tasks);
         tasks::run_join_check(&handles, settings.controllers, &tasks);

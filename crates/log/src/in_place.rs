@@ -1,7 +1,7 @@
 //! Reads that leave record batches in the store's files.
 //!
 //! They are sent from the page cache to the consumer's socket with sendfile, which costs half as much as a copy in this
-//! process. klamm only looks at their headers. The consumer compares the checksums, as it does with Apache Kafka.
+//! process. klamm looks at most at their headers. The consumer compares the checksums, as it does with Apache Kafka.
 
 use std::ops::Range;
 
@@ -45,8 +45,11 @@ impl Partition {
         let mut walk = Walk { offset, end, budget: Budget::new(max_bytes, at_least_one_batch) };
         let mut parts = Vec::new();
         while !walk.is_over() {
-            let Some(extent) = self.shared.store.extent_in_file(self.id(), walk.offset) else { break };
-            let chosen = walk.choose(&extent);
+            let Some((offsets, extent)) = self.shared.store.locate_extent(self.id(), walk.offset) else {
+                break;
+            };
+            let chosen =
+                if walk.take_whole(offsets, &extent) { 0..extent.len() } else { walk.choose(&extent) };
             if chosen.is_empty() {
                 break;
             }
@@ -79,6 +82,19 @@ struct Walk {
 impl Walk {
     fn is_over(&self) -> bool {
         self.offset >= self.end || self.budget.is_spent()
+    }
+
+    /// Takes an extent without a look at its batches, if all of them are wanted and fit.
+    fn take_whole(&mut self, offsets: Range<Offset>, extent: &FilePart) -> bool {
+        let is_whole = offsets.start == self.offset
+            && offsets.end <= self.end
+            && self.budget.has_room(extent.len())
+            && extent.peek(extent.len() - 1, &mut [0]);
+        if is_whole {
+            self.budget.take(extent.len());
+            self.offset = offsets.end;
+        }
+        is_whole
     }
 
     /// Chooses the batches of an extent that hold or follow the offset and end before the end, as far as they fit.

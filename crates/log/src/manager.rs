@@ -299,6 +299,12 @@ impl LogManager {
         self.shared.store.load_extents(wanted)
     }
 
+    /// Frees the cached records that are older than the previous call.
+    pub fn expire_caches(&self) {
+        self.shared.tails.expire();
+        self.shared.store.expire_cache();
+    }
+
     /// Holds back appends, so that those of several requests are written together.
     pub fn group_commit(&self) -> GroupCommit {
         self.shared.store.group_commit()

@@ -442,6 +442,10 @@ impl Budget {
         self.left == 0 && !self.at_least_one
     }
 
+    pub(crate) fn has_room(&self, bytes: usize) -> bool {
+        bytes <= self.left
+    }
+
     /// Takes a batch from the budget if it fits.
     pub fn take(&mut self, bytes: usize) -> bool {
         let fits = bytes <= self.left || self.at_least_one;

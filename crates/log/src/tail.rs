@@ -37,6 +37,8 @@ struct Queue {
     entries: VecDeque<Queued>,
     bytes: usize,
     next_number: u64,
+    /// `next_number` at the last call of [`Tails::expire`].
+    expiring_below: u64,
 }
 
 #[derive(Debug)]
@@ -67,13 +69,31 @@ impl Tails {
     /// Removes the oldest batches until the rest is within the budget. Do not call this while holding a
     /// partition's lock, because it frees memory.
     pub fn trim(&self) {
+        self.remove_oldest(0);
+    }
+
+    /// Removes the batches from before the previous call.
+    pub(crate) fn expire(&self) {
+        let mut queue = self.queue.lock();
+        let next_number = queue.next_number;
+        let below = std::mem::replace(&mut queue.expiring_below, next_number);
+        drop(queue);
+        self.remove_oldest(below);
+        let mut queue = self.queue.lock();
+        let room = 2 * queue.entries.len();
+        queue.entries.shrink_to(room);
+    }
+
+    /// Removes the batches beyond the budget, and those with a lower number.
+    fn remove_oldest(&self, below: u64) {
         loop {
             let oldest = {
                 let mut queue = self.queue.lock();
-                if queue.bytes <= self.bytes_max {
+                let is_full = queue.bytes > self.bytes_max;
+                let Some(oldest) = queue.entries.pop_front_if(|oldest| is_full || oldest.number < below)
+                else {
                     return;
-                }
-                let Some(oldest) = queue.entries.pop_front() else { return };
+                };
                 queue.bytes -= oldest.bytes;
                 oldest
             };
@@ -206,6 +226,19 @@ mod tests {
         assert_eq!(read(&one, 4, 100, 10_000), Some(vec![4; 1_000]));
         assert_eq!(read(&two, 1, 4, 10_000), Some([[0; 1_000], [2; 1_000]].concat()));
         assert_eq!(tails.queue.lock().entries.len(), 5);
+    }
+
+    #[test]
+    fn a_batch_expires_at_the_second_call() {
+        let tail = Tail::new(&Arc::new(Tails::new(1 << 20)));
+        let mut cached = Vec::new();
+        for base_offset in [0, 2] {
+            push(&tail, base_offset, 10);
+            tail.shared.expire();
+            cached.push([0, 2].map(|offset| read(&tail, offset, 100, 100).is_some()));
+        }
+        tail.shared.expire();
+        assert_eq!((cached, tail.shared.queue.lock().bytes), (vec![[true, false], [false, true]], 0));
     }
 
     #[test]

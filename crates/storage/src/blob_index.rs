@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -166,9 +167,14 @@ impl BlobIndex {
     }
 
     /// Returns the indexed extent that holds `offset`, if it can be sent without waiting for the disk.
-    pub(crate) fn locate(&self, rocks: &Rocks, partition: PartitionId, offset: Offset) -> Option<FilePart> {
+    pub(crate) fn locate(
+        &self,
+        rocks: &Rocks,
+        partition: PartitionId,
+        offset: Offset,
+    ) -> Option<(Range<Offset>, FilePart)> {
         let Span::Extent(entry) = self.find(rocks, partition, offset, false)? else { return None };
-        self.ready(&entry)
+        Some((entry.base_offset..entry.location.end, self.ready(&entry)?))
     }
 
     /// True if [`Self::load`] has work to do. Does not block.

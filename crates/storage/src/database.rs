@@ -33,6 +33,8 @@ pub(crate) struct Database {
     /// Properties of the directory, until it is known to have the current format.
     to_upgrade: Mutex<Option<MetaProperties>>,
     memory: Option<Memory>,
+    /// A temporary store need not survive a power loss.
+    pub(crate) durability_max: Durability,
     state: Mutex<State>,
     /// Lock on the files of an on-disk store. Dropped after the database.
     _lock: Option<File>,
@@ -65,6 +67,7 @@ impl Database {
         directory: &Path,
         properties: &MetaProperties,
         memory: Option<Memory>,
+        durability_max: Durability,
     ) -> Result<Self, StorageError> {
         let lock = if memory.is_none() { Some(directory::lock(directory)?) } else { None };
         if memory.is_none() {
@@ -76,6 +79,7 @@ impl Database {
             directory: directory.to_owned(),
             to_upgrade: Mutex::new(Some(properties.clone())),
             memory,
+            durability_max,
             state: Mutex::new(State::Open(Arc::new(rocks))),
             changed: Condvar::new(),
             cache: Arc::default(),
@@ -127,6 +131,7 @@ impl Database {
     }
 
     pub fn write(&self, batch: Batch, durability: Durability) -> Result<(), StorageError> {
+        let durability = durability.min(self.durability_max);
         #[cfg(any(test, feature = "test-util"))]
         {
             self.check_refusal()?;

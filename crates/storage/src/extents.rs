@@ -98,6 +98,8 @@ struct Entries {
     order: VecDeque<(PartitionId, Offset)>,
     bytes: usize,
     generation: u64,
+    /// True if an extent was added since [`ExtentCache::expire`].
+    has_grown: bool,
 }
 
 impl ExtentCache {
@@ -121,10 +123,16 @@ impl ExtentCache {
         }
     }
 
-    /// Removes everything, for a database that was reopened.
+    /// Removes everything, also what readers are about to add.
     pub fn clear(&self) {
         let mut cache = self.0.lock();
         *cache = Entries { generation: cache.generation + 1, ..Entries::default() };
+    }
+
+    pub(crate) fn expire(&self) {
+        if !std::mem::take(&mut self.0.lock().has_grown) {
+            self.clear();
+        }
     }
 
     pub fn generation(&self) -> u64 {
@@ -141,6 +149,7 @@ impl ExtentCache {
         cache.bytes += batches.len() + ENTRY_BYTES;
         cache.extents.insert(key, batches);
         cache.order.push_back(key);
+        cache.has_grown = true;
         let mut forgotten = Vec::new();
         while cache.bytes > CACHE_BYTES_MAX {
             let Some(oldest) = cache.order.pop_front() else { break };
@@ -188,6 +197,17 @@ mod tests {
         assert!(cache.0.lock().bytes <= CACHE_BYTES_MAX);
         cache.keep(ONE, 0, extent(CACHE_BYTES_MAX), 0);
         assert_eq!(cache.at(ONE, 0), None, "too large for the cache");
+    }
+
+    #[test]
+    fn an_unused_cache_is_freed() {
+        let cache = ExtentCache::default();
+        cache.keep(ONE, 0, extent(10), 0);
+        let kept = [(); 2].map(|()| {
+            cache.expire();
+            cache.at(ONE, 0).is_some()
+        });
+        assert_eq!(kept, [true, false]);
     }
 
     #[test]

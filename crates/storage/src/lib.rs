@@ -60,6 +60,7 @@ mod tests;
 mod threads;
 mod writer;
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -191,6 +192,20 @@ impl Store {
         Ok(store)
     }
 
+    /// Like [`Self::open_in`], for a directory that no later process opens. Its commits are not fsynced.
+    ///
+    /// # Errors
+    /// See [`Self::open`].
+    pub fn open_temporary(
+        directory: &Path,
+        options: &StoreOptions,
+        memory: Option<Memory>,
+    ) -> Result<Self, StorageError> {
+        let store = Self::open_with(directory, options, memory, Durability::Process)?;
+        store.start_threads()?;
+        Ok(store)
+    }
+
     /// Opens the store for a tool. It does not flush, index, reclaim or recover automatically, and a directory of an
     /// earlier format that was shut down gracefully keeps that format until something is written.
     pub fn open_without_threads(
@@ -198,8 +213,17 @@ impl Store {
         options: &StoreOptions,
         memory: Option<Memory>,
     ) -> Result<Self, StorageError> {
+        Self::open_with(directory, options, memory, Durability::Disk)
+    }
+
+    fn open_with(
+        directory: &Path,
+        options: &StoreOptions,
+        memory: Option<Memory>,
+        durability_max: Durability,
+    ) -> Result<Self, StorageError> {
         let properties = directory::claim(directory, options)?;
-        let database = Arc::new(Database::open(directory, &properties, memory)?);
+        let database = Arc::new(Database::open(directory, &properties, memory, durability_max)?);
         let has_lost_synced_writes =
             database.rocks()?.get(internal_key::LOST_SYNCED_WRITES)?.is_some().into();
         let status = Arc::<Status>::default();
@@ -278,8 +302,10 @@ impl Store {
             }),
             None => {
                 let directory = self.directory();
-                directory::sync_new_directory(directory)
-                    .map_err(|error| explain::unusable(directory, &error))?;
+                if self.shared.database.durability_max == Durability::Disk {
+                    directory::sync_new_directory(directory)
+                        .map_err(|error| explain::unusable(directory, &error))?;
+                }
                 let mut ops = Ops::new();
                 ops.put(&Key::MetaProperties, properties.render());
                 self.commit_blocking(ops, Durability::Disk)
@@ -318,9 +344,19 @@ impl Store {
         self.shared.database.extent_cache().at(partition, offset)
     }
 
+    /// Frees the cached extents if none was added since the previous call.
+    pub fn expire_cache(&self) {
+        self.shared.database.extent_cache().expire();
+    }
+
     /// Returns the part of a blob file with the extent that holds `offset`, if that is large, flushed and in the page
     /// cache. It may end before `offset`: the caller checks that. Does not block.
     pub fn extent_in_file(&self, partition: PartitionId, offset: Offset) -> Option<FilePart> {
+        self.locate_extent(partition, offset).map(|(_, part)| part)
+    }
+
+    /// Like [`Self::extent_in_file`], and also returns the extent's offsets.
+    pub fn locate_extent(&self, partition: PartitionId, offset: Offset) -> Option<(Range<Offset>, FilePart)> {
         let rocks = self.shared.database.rocks().ok()?;
         rocks.index()?.locate(&rocks, partition, offset)
     }

@@ -269,6 +269,31 @@ async fn large_batches_are_found_in_files() {
     partition.read_in_place(0, usize::MAX, true, upto).unwrap_err();
 }
 
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_whole_extent_of_small_batches_is_found_in_its_file() {
+    let world = World::new();
+    let partition = world.partition();
+    let small = BatchBuilder::new().record(NOW_MS, None, Some(&[b'r'; 1_000])).build();
+    let mut group = world.logs().group_commit();
+    let pending: Vec<_> =
+        (0..20).map(|_| partition.append(small.clone(), Origin::Client, Ops::new()).unwrap()).collect();
+    std::future::poll_fn(|task| group.poll_write(task)).await;
+    for append in pending {
+        append.await.unwrap();
+    }
+    world.logs().store().flush_and_index();
+    world.logs().load(&[(partition.id(), 0, usize::MAX)]).into_iter().for_each(|load| load());
+    let upto = ReadUpTo::HighWatermark;
+    let all = partition.read(0, usize::MAX, true, upto).unwrap().batches.concat();
+    let found = |offset, bytes_max| {
+        let found = partition.find_in_place(offset, bytes_max, true, upto).unwrap();
+        found.map(|(_, parts, next_offset)| (bytes_of(&parts), next_offset))
+    };
+    assert_eq!([found(1, usize::MAX), found(0, all.len() - 1)], [None, None], "parts of it are read");
+    assert_eq!(found(0, all.len()), Some((all, 20)));
+}
+
 #[tokio::test]
 async fn extents_are_cached_until_they_are_deleted() {
     let world = World::new();

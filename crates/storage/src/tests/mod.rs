@@ -686,3 +686,28 @@ async fn records_are_refused_while_a_write_hangs() {
     health.wait_for(Health::accepts_records).await.unwrap();
     assert!(store.refusal(Purpose::Records).is_none());
 }
+
+#[test]
+fn only_a_temporary_store_skips_fsyncs() {
+    for (is_temporary, expected) in [(false, 2), (true, 0)] {
+        let directory = tempfile::tempdir().unwrap();
+        let open = if is_temporary { Store::open_temporary } else { Store::open_in };
+        let store = open(directory.path(), &options(), None).unwrap();
+        store.commit_blocking(Ops::new(), Durability::Disk).unwrap();
+        assert_eq!(store.syncs(), expected);
+    }
+}
+
+#[test]
+fn many_range_deletions_flush_the_memtable() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_idle(directory.path());
+    let rocks = store.shared.database.rocks().unwrap();
+    for partition in (0..300).map(PartitionId) {
+        let mut ops = Ops::new();
+        ops.delete_prefix(&KeyPrefix::TimeIndexOf { partition });
+        store.commit_blocking(ops, Durability::Process).unwrap();
+    }
+    rocks.wait_until_idle();
+    assert_eq!(rocks.level_0_tables(), 1);
+}
