@@ -49,9 +49,8 @@ impl<'a> Rewriter<'a, '_> {
             self.done.warnings.extend(unknown.map(warning));
         }
         self.question_envelope_keys(&Vec::from_iter(&*terms));
-        let has_clock = |text: &String| text.contains(':') && Kind::Utc.parse(text).is_some();
-        if test == Test::Order && terms.iter().filter_map(|term| term.literal.as_ref()).any(has_clock) {
-            terms.iter_mut().for_each(|term| self.recognize_time(term));
+        if test == Test::Order && self.order_texts_as_times(terms) {
+            return Ok(());
         }
         let mut known: Vec<_> = terms.iter_mut().filter(|term| term.kind != Type::Null).collect();
         if known.len() > 1 {
@@ -142,7 +141,7 @@ impl<'a> Rewriter<'a, '_> {
         }
     }
 
-    /// True if some terms are numbers, and others are texts that look like numbers.
+    /// True if some terms are numbers, and others are times or texts that look like numbers.
     pub(super) fn are_mixed(&self, terms: &[&Term<'_>]) -> bool {
         let is_number = |term: &&Term<'_>| matches!(self.class(term), Some(Class::Number | Class::Decimal));
         let has_digits = |term: &&Term<'_>| match (&term.literal, &term.origin) {
@@ -153,15 +152,36 @@ impl<'a> Rewriter<'a, '_> {
             }
             (None, None) => matches!(term.kind, Type::Key(_)),
         };
+        // A time at a JSON path is also its number.
+        let has_ticks = terms.iter().all(|term| !matches!(term.kind, Type::Time { has_ticks: false, .. }));
+        let is_no_time = |term: &&Term<'_>| {
+            is_number(term)
+                && !matches!(term.kind, Type::Epoch(_))
+                && !(has_ticks && term.kind != Type::Unknown)
+        };
         terms.iter().any(is_number) && terms.iter().any(has_digits)
+            || terms.iter().any(|term| term.kind.time().is_some()) && terms.iter().any(is_no_time)
     }
 
-    /// Types a field without a schema as a time if its first values are ISO 8601 text.
-    pub(super) fn recognize_time(&self, term: &mut Term<'_>) {
-        let are_times = format!("min(typeof(klamm_try_time(one, {}, 0)) = 'blob')", Kind::Utc as u8);
-        if term.kind == Type::Unknown && self.sample(term, &are_times) == Some(true) {
-            term.kind = Type::DateText;
+    /// True for a value whose type does not tell whether it is ISO 8601 text.
+    pub(super) fn may_be_time(&self, term: &Term<'_>) -> bool {
+        term.literal.is_none()
+            && matches!(term.kind, Type::Unknown | Type::Text)
+            && self.has_numbers(term) != Some(true)
+    }
+
+    /// Orders texts as instants if a literal has a date and a time of day, which have many spellings. Other texts come first.
+    fn order_texts_as_times(&self, terms: &mut [Term<'a>]) -> bool {
+        let is_time =
+            |term: &Term<'_>| term.literal.as_ref().is_some_and(|text| Kind::Utc.parse(text).is_some());
+        let has_clock =
+            |term: &Term<'_>| is_time(term) && term.literal.as_ref().is_some_and(|text| text.contains(':'));
+        let applies =
+            terms.iter().any(has_clock) && terms.iter().all(|term| is_time(term) || self.may_be_time(term));
+        for term in terms.iter_mut().filter(|_| applies) {
+            *term = term.wrap("klamm_try_time(", &format!(", {}, 0)", Kind::Utc as u8), Type::Blob);
         }
+        applies
     }
 
     /// `None` if there are no values to look at.

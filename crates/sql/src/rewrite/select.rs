@@ -134,7 +134,8 @@ impl<'a> Rewriter<'a, '_> {
         let mut query = if arms.len() == 1 {
             Query { arms }
         } else {
-            Query { arms }.convert(|terms| self.unify(terms))?
+            Query { arms }
+                .convert(|terms| if compares { self.unify_compared(terms) } else { self.unify(terms) })?
         };
         for index in mixed {
             let term = &mut query.arms[0].outputs[index].term;

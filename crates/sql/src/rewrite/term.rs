@@ -82,7 +82,7 @@ pub struct Term<'a> {
     pub unpacked: Option<Box<Self>>,
     /// The same arithmetic on decimals, in case that the result meets one.
     pub exact: Option<Box<Self>>,
-    /// The position of a compound `SELECT`'s column that has numbers, and texts that look like numbers.
+    /// The position of a compound `SELECT`'s column that has numbers, and times or texts that look like numbers.
     pub mixed_column: Option<usize>,
 }
 
@@ -95,8 +95,8 @@ impl<'a> Term<'a> {
     pub fn usable(&self) -> Result<&Self> {
         let Some(position) = self.mixed_column else { return Ok(self) };
         refuse(format!(
-            "column {position} is a number in one SELECT and a text in another, and those are never equal: convert one \
-             with CAST"
+            "column {position} is a number in one SELECT and a text or a time in another, and those are never equal: convert one \
+             with CAST, or a time with unixepoch"
         ))
     }
 

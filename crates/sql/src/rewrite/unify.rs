@@ -9,10 +9,34 @@ use klamm_schema::value::time::Kind;
 impl<'a> Rewriter<'a, '_> {
     /// Converts the terms, and returns their type.
     pub(super) fn unify(&self, terms: &mut [Term<'a>]) -> Type<'a> {
-        if terms.iter().any(|term| term.kind.time().is_some()) {
-            terms.iter_mut().for_each(|term| self.recognize_time(term));
-        }
+        self.unify_with(terms, "klamm_try_time(")
+    }
+
+    /// Like [`Self::unify`], for the arms of a set operation, in which a value that is no time would silently match nothing.
+    pub(super) fn unify_compared(&self, terms: &mut [Term<'a>]) -> Type<'a> {
+        self.unify_with(terms, "klamm_time(")
+    }
+
+    fn unify_with(&self, terms: &mut [Term<'a>], to_time: &str) -> Type<'a> {
         self.merge_shapes(terms);
+        let time = terms.iter().filter_map(|term| term.kind.time()).min_by_key(|time| time.tick());
+        // A date is compared as its text.
+        if let Some(time) = time.filter(|time| time.kind != Kind::Date)
+            && terms.iter().any(|term| self.may_be_time(term))
+            && terms
+                .iter()
+                .all(|term| term.kind == Type::Null || is_time(term, time.kind) || self.may_be_time(term))
+        {
+            let kind = Type::Time { time, has_ticks: false };
+            for term in terms.iter_mut().filter(|term| term.kind != Type::Null) {
+                if self.may_be_time(term) {
+                    *term = term.wrap(to_time, &format!(", {}, 0)", time.kind as u8), kind);
+                } else if term.kind.time().is_none() {
+                    *term = term.time(time.kind, None);
+                }
+                term.kind = kind;
+            }
+        }
         unify_scalars(terms)
     }
 
