@@ -58,6 +58,16 @@ fn comparable(name: &str) -> String {
     name.to_lowercase().replace('_', "")
 }
 
+/// Goes by the statement's words, as a name can reach a value through any function or subquery.
+pub(crate) fn named_in<'n>(
+    sql: &str,
+    names: &'n BTreeSet<String>,
+) -> impl Iterator<Item = &'n String> + use<'n> {
+    let words: BTreeSet<_> =
+        sql.split(|one: char| !one.is_alphanumeric() && one != '_').map(comparable).collect();
+    names.iter().filter(move |name| words.contains(&comparable(name)))
+}
+
 fn is_reserved(name: &str) -> bool {
     name == ROW_IDS[0] || Column::ALL.iter().any(|column| column.name() == name)
 }
@@ -97,19 +107,14 @@ impl Topic {
         is_taken && names.any(|field| field.eq_ignore_ascii_case(name))
     }
 
-    /// Goes by the statement's words, as a name can reach a value through any function or subquery.
     pub fn version_warnings(&self, sql: &str) -> Vec<String> {
-        let words: BTreeSet<_> =
-            sql.split(|one: char| !one.is_alphanumeric() && one != '_').map(comparable).collect();
         let advice = if self.named.is_some() {
             "check older records, which value_text has as they were written"
         } else {
             "value has each record as it was written. Fields as columns follow the newest schema"
         };
         let named =
-            self.shapes.differing.iter().filter(|name| {
-                self.source.columns.contains(&Column::Value) && words.contains(&comparable(name))
-            });
+            named_in(sql, &self.shapes.differing).filter(|_| self.source.columns.contains(&Column::Value));
         let has_columns = self.named.as_ref().is_some_and(|named| !named.is_empty());
         let bare = (has_columns && self.shapes.is_partly_enveloped[1]).then(|| {
             "fields as columns are NULL in the values that are no Connect envelopes: value->>'NAME' reads all".to_owned()

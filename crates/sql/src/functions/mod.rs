@@ -29,7 +29,7 @@ const INFINITIES: [(&str, i128); 2] = [("-infinity", i128::MIN), ("infinity", i1
 type Scalar = fn(&Context<'_>) -> Result<Value>;
 
 /// Each is NULL if an argument is.
-const SCALARS: [(&str, i32, Scalar); 22] = [
+const SCALARS: [(&str, i32, Scalar); 23] = [
     ("regexp", 2, |call| {
         let pattern = call.get_or_create_aux(0, |pattern| regex::Regex::new(&text(pattern)))?;
         Ok(pattern.is_match(&text(call.get_raw(1))).into())
@@ -78,6 +78,9 @@ const SCALARS: [(&str, i32, Scalar); 22] = [
         _ => call.get(0),
     }),
     ("klamm_path", 2, |call| payload_path(call).map_or_else(|| call.get(1), |path| Ok(path.into()))),
+    ("klamm_sortable", 1, |call| {
+        call.get_raw(0).as_str().map_or_else(|_| call.get(0), |text| Ok(sortable(text).into()))
+    }),
     ("klamm_time", 3, time),
     ("klamm_try_time", 3, |call| time(call).or_else(|_| call.get(0))),
     ("klamm_iso", 3, |call| {
@@ -119,6 +122,18 @@ fn payload_path(call: &Context<'_>) -> Option<String> {
     let first = steps.strip_prefix('.')?.split(['.', '[']).next()?.trim_matches('"');
     Envelope::of(call.get_raw(0).as_bytes().ok()?)?;
     (!Envelope::MEMBERS.contains(&first)).then(|| format!("$.payload{steps}"))
+}
+
+/// Spells a time as `2026-01-31 12:00:00.5` in UTC. Any other text loses only the `T` after a date.
+fn sortable(text: &str) -> String {
+    let exact = Kind::Utc.parse(text).and_then(|(nanos, _)| Kind::Utc.with_digits(9).format_nanos(nanos));
+    let text = exact
+        .as_deref()
+        .map_or(text, |exact| exact.trim_end_matches('Z').trim_end_matches('0').trim_end_matches('.'));
+    match text.split_once('T') {
+        Some((date, time)) if Kind::Date.parse(date).is_some() => format!("{date} {time}"),
+        _ => text.to_owned(),
+    }
 }
 
 fn failed(text: String) -> rusqlite::Error {

@@ -54,10 +54,14 @@ impl<'a> Rewriter<'a, '_> {
             return Ok(scalar);
         }
         let kind = self.convert_arguments(&mut name, &mut terms)?;
-        let origin = terms
-            .first()
-            .and_then(|term| term.origin.clone())
-            .filter(|_| kind == Type::Unknown && is_among(PICKING, &name));
+        let origin = (kind == Type::Unknown && is_among(PICKING, &name)).then(|| {
+            // The first alternative may be NULL in all rows.
+            let sampled = terms
+                .iter()
+                .find(|term| is_among("coalesce ifnull", &name) && self.has_numbers(term).is_some());
+            sampled.or(terms.first())?.origin.clone()
+        });
+        let origin = origin.flatten();
         let name = crate::database::quoted(&name);
         if !is_aggregate
             && let [first, rest @ ..] = &terms[..]
@@ -112,9 +116,9 @@ impl<'a> Rewriter<'a, '_> {
             }
             ("min" | "max", all) => {
                 each(all, ordered);
-                self.unify(all)
+                self.unify(all)?
             }
-            ("coalesce" | "ifnull" | "first_value" | "last_value", all) => self.unify(all),
+            ("coalesce" | "ifnull" | "first_value" | "last_value", all) => self.unify(all)?,
             ("nullif", all)
                 if all.iter().any(|term| term.kind.is_packed())
                     && all.iter().all(|term| term.literal.as_deref() != Some("")) =>
@@ -133,7 +137,7 @@ impl<'a> Rewriter<'a, '_> {
                 };
                 let mut results: Vec<_> =
                     (0..count).filter(is_result).map(|index| all[index].clone()).collect();
-                let kind = self.unify(&mut results);
+                let kind = self.unify(&mut results)?;
                 each(all, Term::native);
                 (0..count).filter(is_result).zip(results).for_each(|(index, result)| all[index] = result);
                 kind

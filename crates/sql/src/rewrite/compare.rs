@@ -49,8 +49,11 @@ impl<'a> Rewriter<'a, '_> {
             self.done.warnings.extend(unknown.map(warning));
         }
         self.question_envelope_keys(&Vec::from_iter(&*terms));
-        if test == Test::Order && self.order_texts_as_times(terms) {
-            return Ok(());
+        if test == Test::Order {
+            self.question_times(terms);
+            if self.order_texts_as_times(terms) {
+                return Ok(());
+            }
         }
         let mut known: Vec<_> = terms.iter_mut().filter(|term| term.kind != Type::Null).collect();
         if known.len() > 1 {
@@ -152,15 +155,17 @@ impl<'a> Rewriter<'a, '_> {
             }
             (None, None) => matches!(term.kind, Type::Key(_)),
         };
+        terms.iter().any(is_number) && terms.iter().any(has_digits) || self.mixes_times_and_numbers(terms)
+    }
+
+    pub(super) fn mixes_times_and_numbers(&self, terms: &[&Term<'_>]) -> bool {
         // A time at a JSON path is also its number.
         let has_ticks = terms.iter().all(|term| !matches!(term.kind, Type::Time { has_ticks: false, .. }));
-        let is_no_time = |term: &&Term<'_>| {
-            is_number(term)
-                && !matches!(term.kind, Type::Epoch(_))
-                && !(has_ticks && term.kind != Type::Unknown)
+        let is_plain_number = |term: &&Term<'_>| {
+            let is_converted = matches!(term.kind, Type::Epoch(_)) || has_ticks && term.kind != Type::Unknown;
+            !is_converted && matches!(self.class(term), Some(Class::Number | Class::Decimal))
         };
-        terms.iter().any(is_number) && terms.iter().any(has_digits)
-            || terms.iter().any(|term| term.kind.time().is_some()) && terms.iter().any(is_no_time)
+        terms.iter().any(|term| term.kind.time().is_some()) && terms.iter().any(is_plain_number)
     }
 
     /// True for a value whose type does not tell whether it is ISO 8601 text.
@@ -170,22 +175,42 @@ impl<'a> Rewriter<'a, '_> {
             && self.has_numbers(term) != Some(true)
     }
 
-    /// Orders texts as instants if a literal has a date and a time of day, which have many spellings. Other texts come first.
+    /// Gives times one spelling if a literal has a date and a time of day. Any other text keeps its order.
     fn order_texts_as_times(&self, terms: &mut [Term<'a>]) -> bool {
-        let is_time =
-            |term: &Term<'_>| term.literal.as_ref().is_some_and(|text| Kind::Utc.parse(text).is_some());
-        let has_clock =
-            |term: &Term<'_>| is_time(term) && term.literal.as_ref().is_some_and(|text| text.contains(':'));
+        let is_text =
+            |term: &Term<'_>| term.literal.is_some() && term.kind == Type::Text || self.may_be_time(term);
+        let has_clock = |text: &String| text.contains(':') && Kind::Utc.parse(text).is_some();
         let applies =
-            terms.iter().any(has_clock) && terms.iter().all(|term| is_time(term) || self.may_be_time(term));
+            terms.iter().filter_map(|term| term.literal.as_ref()).any(has_clock) && terms.iter().all(is_text);
         for term in terms.iter_mut().filter(|_| applies) {
-            *term = term.wrap("klamm_try_time(", &format!(", {}, 0)", Kind::Utc as u8), Type::Blob);
+            *term = term.wrap("klamm_sortable(", ")", Type::Text);
         }
         applies
     }
 
+    /// True if there is a time among the first values of a term.
+    pub(super) fn has_times(&self, term: &Term<'_>, kind: Kind) -> bool {
+        self.sample(term, &format!("max(typeof(klamm_try_time(one, {}, 0)) = 'blob')", kind as u8))
+            == Some(true)
+    }
+
+    /// Warns if times are ordered against a text that looks like one, but is not.
+    fn question_times(&mut self, terms: &[Term<'_>]) {
+        let is_misspelled =
+            |text: &&String| text.contains('-') && text.contains(':') && Kind::Utc.parse(text).is_none();
+        let Some(text) = terms.iter().filter_map(|term| term.literal.as_ref()).find(is_misspelled) else {
+            return;
+        };
+        let times = terms.iter().find(|term| self.may_be_time(term) && self.has_times(term, Kind::Utc));
+        if let Some(origin) = times.and_then(|term| term.origin.as_ref()) {
+            let warning =
+                format!("'{text}' is no time such as '{}', and is compared as text", Kind::Utc.example());
+            self.done.warnings.insert((origin.topic, warning));
+        }
+    }
+
     /// `None` if there are no values to look at.
-    fn has_numbers(&self, term: &Term<'_>) -> Option<bool> {
+    pub(super) fn has_numbers(&self, term: &Term<'_>) -> Option<bool> {
         let is_untyped = matches!(term.kind, Type::Unknown | Type::Json(_));
         is_untyped.then(|| self.sample(term, "min(typeof(one) IN ('integer', 'real'))"))?
     }

@@ -217,7 +217,7 @@ impl<'a> Rewriter<'a, '_> {
             self.terms(tests)?.iter().map(Term::native).collect()
         };
         let mut results = self.terms(branches.iter().map(|(_, result)| result).chain(otherwise))?;
-        let kind = self.unify(&mut results);
+        let kind = self.unify(&mut results)?;
         let mut sql = format!("CASE {}", base.map(|_| tests.remove(0).sql).unwrap_or_default());
         sql.extend(
             tests

@@ -24,7 +24,7 @@ use sqlite3_parser::lexer::sql::{Parser, TokenType, Tokenizer};
 use sqlite3_parser::{Bump, FallibleIterator as _};
 
 use crate::error::Error;
-use crate::fields::Topic;
+use crate::fields::{Topic, named_in};
 use from::{Common, Scope};
 use narrow::Area;
 pub use term::{Origin, Term, Type};
@@ -58,6 +58,8 @@ struct Rewriter<'a, 'd> {
     has_packed_window: bool,
     /// True within the modifier of a date function, where a time can only mean its number.
     is_in_modifier: bool,
+    /// Fields that have different types in values that were combined.
+    conflicts: BTreeSet<String>,
     done: Rewritten<'a>,
 }
 
@@ -83,12 +85,19 @@ pub fn rewrite<'a>(database: &Connection, sql: &str, topics: &'a [Topic]) -> Res
         has_aggregate: false,
         has_packed_window: false,
         is_in_modifier: false,
+        conflicts: BTreeSet::new(),
         done: Rewritten::default(),
     };
     let query = rewriter.select(select)?;
     let mut done = Rewritten { sql: format!("{prefix}{query}"), ..rewriter.done };
     for (index, topic) in topics.iter().enumerate() {
         done.warnings.extend(topic.version_warnings(&sql).into_iter().map(|warning| (index, warning)));
+    }
+    for name in named_in(&sql, &rewriter.conflicts) {
+        let warning = format!(
+            "'{name}' has different types in the combined topics: select it from each, instead of the whole value"
+        );
+        done.warnings.insert((0, warning));
     }
     if prefix.is_empty() {
         done.types = query.columns().into_iter().map(|(_, term)| term.kind).collect();

@@ -58,7 +58,7 @@ impl<'a> Query<'a> {
     }
 
     /// Converts the terms that the arms have for each column.
-    fn convert(mut self, convert: impl Fn(&mut [Term<'a>]) -> Type<'a>) -> Result<Self> {
+    fn convert(mut self, mut convert: impl FnMut(&mut [Term<'a>]) -> Type<'a>) -> Result<Self> {
         for index in 0..self.arms[0].outputs.len() {
             let mut terms: Vec<_> =
                 self.arms.iter().filter_map(|arm| Some(arm.outputs.get(index)?.term.clone())).collect();
@@ -134,8 +134,7 @@ impl<'a> Rewriter<'a, '_> {
         let mut query = if arms.len() == 1 {
             Query { arms }
         } else {
-            Query { arms }
-                .convert(|terms| if compares { self.unify_compared(terms) } else { self.unify(terms) })?
+            Query { arms }.convert(|terms| self.unify_arms(terms, compares))?
         };
         for index in mixed {
             let term = &mut query.arms[0].outputs[index].term;

@@ -1,28 +1,33 @@
 //! One type for the alternatives of a value: the arms of a compound `SELECT`, or the results of `CASE` and `coalesce`.
 
 use super::term::is_time;
-use super::{Rewriter, Term, Type};
-use klamm_schema::value::Shape;
+use super::{Result, Rewriter, Term, Type, refuse};
 use klamm_schema::value::connect::Envelope;
 use klamm_schema::value::time::Kind;
+use klamm_schema::value::{Evolution, Reading, Shape};
 
 impl<'a> Rewriter<'a, '_> {
-    /// Converts the terms, and returns their type.
-    pub(super) fn unify(&self, terms: &mut [Term<'a>]) -> Type<'a> {
-        self.unify_with(terms, "klamm_try_time(")
+    /// Converts the results of `CASE` or a function, and returns their type.
+    pub(super) fn unify(&mut self, terms: &mut [Term<'a>]) -> Result<Type<'a>> {
+        if self.mixes_times_and_numbers(&Vec::from_iter(&*terms)) {
+            return refuse(
+                "a value is either a time or a number: convert one, with unixepoch(…) or datetime(seconds, 'unixepoch')",
+            );
+        }
+        Ok(self.unify_arms(terms, false))
     }
 
-    /// Like [`Self::unify`], for the arms of a set operation, in which a value that is no time would silently match nothing.
-    pub(super) fn unify_compared(&self, terms: &mut [Term<'a>]) -> Type<'a> {
-        self.unify_with(terms, "klamm_time(")
-    }
-
-    fn unify_with(&self, terms: &mut [Term<'a>], to_time: &str) -> Type<'a> {
+    /// Converts the terms, and returns their type. If they are compared, one that is no time fails, as it would match nothing.
+    pub(super) fn unify_arms(&mut self, terms: &mut [Term<'a>], are_compared: bool) -> Type<'a> {
         self.merge_shapes(terms);
+        let to_time = if are_compared { "klamm_time(" } else { "klamm_try_time(" };
         let time = terms.iter().filter_map(|term| term.kind.time()).min_by_key(|time| time.tick());
         // A date is compared as its text.
         if let Some(time) = time.filter(|time| time.kind != Kind::Date)
-            && terms.iter().any(|term| self.may_be_time(term))
+            && terms.iter().any(|term| {
+                self.may_be_time(term)
+                    && (are_compared || term.origin.is_none() || self.has_times(term, time.kind))
+            })
             && terms
                 .iter()
                 .all(|term| term.kind == Type::Null || is_time(term, time.kind) || self.may_be_time(term))
@@ -41,24 +46,49 @@ impl<'a> Rewriter<'a, '_> {
     }
 
     /// Gives all JSON values, or all keys, one shape, so that paths into them keep their types.
-    fn merge_shapes(&self, terms: &mut [Term<'a>]) {
+    fn merge_shapes(&mut self, terms: &mut [Term<'a>]) {
         let shapes: Vec<_> = terms.iter().filter_map(|term| term.kind.shape()).collect();
         let Some(topic) = self.topics.first().filter(|_| shapes.iter().any(|shape| *shape != shapes[0]))
         else {
             return;
         };
+        let contents: Vec<_> =
+            shapes.iter().map(|shape| Envelope::payload_in(shape).unwrap_or(shape)).collect();
+        let mut declared =
+            contents.iter().filter(|shape| ***shape != Shape::Any).map(|shape| Shape::clone(shape));
+        if let Some(mut earlier) = declared.next() {
+            for shape in declared {
+                self.conflicts.append(&mut Evolution::between(&earlier, &shape, Reading::AsNewest).differing);
+                earlier = earlier.merge(shape);
+            }
+        }
+        let has_untyped = contents.contains(&&Shape::Any);
         let mut payloads: Vec<_> = shapes.iter().copied().filter_map(Envelope::payload_in).collect();
         // Among other values, an envelope also has the fields of its payload.
         if payloads.len() == shapes.len() {
             payloads.clear();
         }
-        let merged = shapes.into_iter().chain(payloads).cloned().reduce(Shape::merge);
-        let merged = &*topic.merged_shapes.alloc(merged.unwrap_or_default());
+        let mut merged = shapes.into_iter().chain(payloads).cloned().reduce(Shape::merge).unwrap_or_default();
+        if has_untyped {
+            forget_units(&mut merged);
+        }
+        let merged = &*topic.merged_shapes.alloc(merged);
         for term in terms {
             if let Type::Json(shape) | Type::Key(shape) = &mut term.kind {
                 *shape = merged;
             }
         }
+    }
+}
+
+/// Keeps numbers without a schema from counting in the unit of another topic's times.
+fn forget_units(shape: &mut Shape) {
+    if let Shape::Ticks(time) = *shape {
+        *shape = Shape::Time(time);
+    } else if let Shape::Nullable(_, inner) | Shape::Array(inner) | Shape::Map(inner) = shape {
+        forget_units(inner);
+    } else if let Shape::Record(record) = shape {
+        record.fields.iter_mut().for_each(|field| forget_units(&mut field.shape));
     }
 }
 

@@ -77,6 +77,15 @@ async fn values_keep_their_meaning() {
         ("select count(*) from (select at from t intersect select iif(n > 0, at || '', null) from j)", "1"),
         ("select count(*) from (select at from t union all select s from j) where at like '2026%'", "2"),
         ("select s from j where case when n is null then s else at end < '2026-01-01 08:00'", "a"),
+        (
+            "select count(*) from j where substr(at, 1, 19) || ' UTC' between '2026-01' and '2026-01-01 08:00'",
+            "1",
+        ),
+        (
+            "select count(*) from j where at >= '2026-01-01 10:00:00.000+01:00' and at < '2026-01-01 09:00:00.5'",
+            "1",
+        ),
+        ("select coalesce(at, zip) = '9' from t where id = 1", "0"),
         ("select s from j where at < '2026-01-01 08:00'", "a"),
         ("select count(*), sum(n) from (select key, 1 n from j union all select id, 2 from t)", "5|8"),
         ("select min(key) from j union all select min(id) from t", "1 1"),
@@ -176,6 +185,8 @@ async fn what_has_no_meaning_is_refused() {
         ("select 1 from t join j using (id)", "compare them with ON"),
         ("select 1 from t join (select key as id from j) using (id)", "compare them with ON"),
         ("select id from t except select key from j", "convert one with CAST"),
+        ("select 1 from j where coalesce(value->>'none', n) > '2026-01-01'", "a number is compared with"),
+        ("select coalesce(at, id) from t", "either a time or a number"),
         ("select at from t except select n from j", "convert one with CAST"),
         ("select at from t except select id from t", "convert one with CAST"),
         ("select at from t except select s from j", "'a' is not a time"),
@@ -202,6 +213,8 @@ async fn what_has_no_meaning_is_refused() {
         let error = run_within(&sql, topics(), Bounds::default()).await.expect_err(&sql).to_string();
         assert!(error.contains("convert one with CAST"), "{sql}: {error}");
     }
+    let table = run("select 1 from j where at > '2026-1-1 10:00'", topics()).await;
+    assert!(table.inputs[0].warnings()[0].contains("compared as text"));
     let table = run("select value->>'$.payload.amuont' from t", topics()).await;
     assert!(table.inputs[0].warnings()[0].contains("no field 'amuont'"));
 }
@@ -351,6 +364,25 @@ async fn a_topic_with_envelopes_and_plain_objects_is_reported() {
         let table = run(sql, values(&[wrapped, br#"{"n":2}"#])).await;
         assert_eq!((&*rows(&table)[0], table.inputs[0].warnings().len()), (expected, warnings), "{sql}");
     }
+}
+
+#[tokio::test]
+async fn combined_values_do_not_borrow_each_others_types() {
+    let wrap = |kind, value| {
+        format!(
+            r#"{{"schema":{{"type":"struct","fields":[{{"field":"n",{kind}}}]}},"payload":{{"n":{value}}}}}"#
+        )
+    };
+    let time = wrap(r#""type":"int64","name":"org.apache.kafka.connect.data.Timestamp""#, "0");
+    let topics = |other: &str| {
+        [("a", &*time), ("b", other)]
+            .map(|(name, value)| (name, 0, batch(&[(0, None, Some(value.as_bytes()))])))
+            .into()
+    };
+    let sql = "select value->>'n' from (select value from a union all select value from b)";
+    assert_eq!(rows(&run(sql, topics(r#"{"n":7}"#)).await), ["1970-01-01T00:00:00.000Z", "7"]);
+    let table = run(sql, topics(&wrap(r#""type":"string""#, r#""x""#))).await;
+    assert!(table.inputs[0].warnings()[0].contains("'n' has different types"));
 }
 
 #[test]
