@@ -109,9 +109,7 @@ impl Shared {
                     let is_proven = job();
                     let pause = (began.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
                     state = self.state.lock();
-                    if !is_proven {
-                        state.0.lane(address).refuse(fingerprint, Instant::now() + pause);
-                    }
+                    state.0.lane(address).finish(fingerprint, (!is_proven).then(|| Instant::now() + pause));
                 }
                 Next::PausedUntil(end) => {
                     self.pushed.wait_until(&mut state, end);
@@ -170,11 +168,14 @@ impl<T> Lane<T> {
         }
     }
 
-    fn refuse(&mut self, fingerprint: Fingerprint, paused_until: Instant) {
-        self.paused_until = Some(paused_until);
+    /// Notes the result of a job. A refusal has a pause.
+    fn finish(&mut self, fingerprint: Fingerprint, paused_until: Option<Instant>) {
         self.refused.retain(|earlier| *earlier != fingerprint);
-        self.refused.push_front(fingerprint);
-        self.refused.truncate(REFUSED_MAX);
+        if paused_until.is_some() {
+            self.paused_until = paused_until;
+            self.refused.push_front(fingerprint);
+            self.refused.truncate(REFUSED_MAX);
+        }
     }
 
     fn pop(&mut self) -> Option<(Fingerprint, T)> {
@@ -298,11 +299,13 @@ mod tests {
         let mut order = String::new();
         while let Next::Job(address, (fingerprint, job)) = queue.pop(now) {
             order.push(job);
-            if fingerprint == wrong {
-                queue.lane(address).refuse(wrong, now);
+            // The password becomes valid at the second attempt.
+            queue.lane(address).finish(fingerprint, (job == 'a').then_some(now));
+            if job == 'b' {
+                queue.push(address, 0, (right, 'f'));
             }
         }
-        assert_eq!(order, "acebd");
+        assert_eq!(order, "acebdf");
     }
 
     #[test]
