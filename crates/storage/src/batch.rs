@@ -37,6 +37,7 @@ pub struct Batch {
     changes: WriteBatch,
     /// Ranges with deleted or replaced values, one for each family and partition.
     dead: BTreeMap<Vec<u8>, KeyRange>,
+    pub(crate) range_deletions: u64,
 }
 
 pub(crate) fn is_extent(key: &[u8]) -> bool {
@@ -45,7 +46,7 @@ pub(crate) fn is_extent(key: &[u8]) -> bool {
 
 impl Batch {
     pub fn with_capacity(bytes: usize) -> Self {
-        Self { changes: WriteBatch::with_capacity_bytes(bytes), dead: BTreeMap::new() }
+        Self { changes: WriteBatch::with_capacity_bytes(bytes), ..Self::default() }
     }
 
     /// Sets a key that is absent or already has this value.
@@ -71,6 +72,7 @@ impl Batch {
         if from >= to {
             return;
         }
+        self.range_deletions += 1;
         self.changes.delete_range(from, to);
         if is_extent(from) {
             self.changes.delete_range(internal_key::location(from), internal_key::location(to));

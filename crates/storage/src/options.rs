@@ -16,8 +16,6 @@ pub(crate) const MEMTABLE_BYTES: usize = 16 << 20;
 pub(crate) const MEMTABLES: u8 = 3;
 /// Size of all WAL files that are in use at a time.
 pub(crate) const WAL_BYTES_MAX: u64 = MEMTABLES as u64 * MEMTABLE_BYTES as u64;
-/// A memtable is also flushed at this many range deletions. The first read after each one sorts all of them again.
-const RANGE_DELETIONS_MAX: usize = 256;
 /// Smaller values stay in the SST files: a blob record and its reference take 70 bytes, and each read a system call.
 const MIN_BLOB_BYTES: u64 = 1 << 10;
 /// A blob file is rewritten as a whole, so its size bounds the free space that reclaiming needs.
@@ -97,7 +95,7 @@ fn common(verifies_wals: bool) -> Result<Options, rocksdb::Error> {
     table.set_checksum_type(ChecksumType::XXH3);
     // The binding has no setters for these. Preallocation would take the last free space from a flush.
     let mut options = Options::default()
-        .get_options_from_string(format!("track_and_verify_wals={verifies_wals};allow_fallocate=false;memtable_max_range_deletions={RANGE_DELETIONS_MAX}"))?;
+        .get_options_from_string(format!("track_and_verify_wals={verifies_wals};allow_fallocate=false"))?;
     options.set_block_based_table_factory(&table);
     options.create_if_missing(true);
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);

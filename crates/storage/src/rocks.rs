@@ -8,8 +8,8 @@ use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
-    DB, DBPinnableSlice, DBRawIterator, Direction, ErrorKind, IteratorMode, Options, ReadOptions, ReadTier,
-    WriteOptions,
+    DB, DBPinnableSlice, DBRawIterator, Direction, ErrorKind, FlushOptions, IteratorMode, Options,
+    ReadOptions, ReadTier, WriteOptions,
 };
 
 use super::batch::{Batch, KeyRange};
@@ -29,6 +29,9 @@ const YIELD_STEPS: u32 = 25;
 const YIELD_BYTES_MIN: usize = 64 << 10;
 const YIELD_STEP: Duration = Duration::from_millis(2);
 
+/// The first read after a range deletion sorts all that the memtable has, so this many are worth a flush.
+const RANGE_DELETIONS_MAX: u64 = 128;
+
 /// Open RocksDB database.
 pub struct Rocks {
     db: DB,
@@ -41,6 +44,8 @@ pub struct Rocks {
     failure: Mutex<Option<StorageError>>,
     /// Number of commits that changed extents other than by an append.
     rewrites: AtomicU64,
+    /// Since the last flush that they caused.
+    range_deletions: AtomicU64,
     is_cancelled: AtomicBool,
     /// First corruption that a read found.
     damage: Mutex<Option<String>>,
@@ -76,6 +81,7 @@ impl Rocks {
             commit_file,
             failure: Mutex::default(),
             rewrites: AtomicU64::new(0),
+            range_deletions: AtomicU64::new(0),
             is_cancelled: AtomicBool::new(false),
             damage: Mutex::default(),
         })
@@ -333,6 +339,7 @@ impl Rocks {
     ) -> Result<(), StorageError> {
         self.failure().map_or(Ok(()), Err)?;
         let (number, is_rewrite) = (acknowledged.written + 1, batch.has_dead_ranges());
+        self.range_deletions.fetch_add(batch.range_deletions, Ordering::Relaxed);
         let syncs = durability == Durability::Disk;
         let mut changes = batch.finish(number);
         changes.merge(internal_key::COMMITS, Tally { last: number, count: 1 }.encode());
@@ -358,6 +365,22 @@ impl Rocks {
     /// Flushes the memtables and waits until the files are durable.
     pub fn flush(&self) -> Result<(), StorageError> {
         self.db.flush().map_err(|error| write_error(&error))
+    }
+
+    /// Starts a flush after many range deletions, unless one is running: RocksDB's own limit for them would fill all
+    /// memtables on a slow disk, and stall writes.
+    pub(crate) fn flush_range_deletions(&self) {
+        if self.range_deletions.load(Ordering::Relaxed) < RANGE_DELETIONS_MAX
+            || self.memtables().full > 0
+            || self.is_write_stalled()
+        {
+            return;
+        }
+        self.range_deletions.store(0, Ordering::Relaxed);
+        let mut options = FlushOptions::default();
+        options.set_wait(false);
+        // Recovery or the next write reports an error.
+        let _ = self.db.flush_opt(&options);
     }
 
     /// Fsyncs the WAL if it has unsynced writes.

@@ -322,6 +322,8 @@ fn check_flushes(shared: &Shared, queue: &mut MutexGuard<'_, Queue>) {
     queue.may_stall = true;
     let (memtables, is_stalled) = MutexGuard::unlocked(queue, || {
         let rocks = works.then(|| shared.database.rocks().ok()).flatten();
+        // Without compactions, small SST files would pile up.
+        rocks.iter().filter(|_| shared.database.compacts()).for_each(|rocks| rocks.flush_range_deletions());
         rocks.map_or((Memtables::default(), false), |rocks| (rocks.memtables(), rocks.is_write_stalled()))
     });
     queue.unpaced_bytes -= bytes;

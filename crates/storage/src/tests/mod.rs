@@ -703,11 +703,13 @@ fn many_range_deletions_flush_the_memtable() {
     let directory = tempfile::tempdir().unwrap();
     let store = open_idle(directory.path());
     let rocks = store.shared.database.rocks().unwrap();
-    for partition in (0..300).map(PartitionId) {
-        let mut ops = Ops::new();
-        ops.delete_prefix(&KeyPrefix::TimeIndexOf { partition });
-        store.commit_blocking(ops, Durability::Process).unwrap();
-    }
+    let mut ops = Ops::new();
+    (0..1_000)
+        .map(PartitionId)
+        .for_each(|partition| ops.delete_prefix(&KeyPrefix::TimeIndexOf { partition }));
+    store.commit_blocking(ops, Durability::Process).unwrap();
+    // The writer checks the memtables before its next round.
+    store.commit_blocking(Ops::new(), Durability::Process).unwrap();
     rocks.wait_until_idle();
     assert_eq!(rocks.level_0_tables(), 1);
 }
