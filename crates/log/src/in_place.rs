@@ -16,6 +16,9 @@ use klamm_storage::FilePart;
 /// Smaller batches are better read: a look at each header would cost more than the copy.
 const BATCH_BYTES_MIN: usize = 8 << 10;
 
+/// Distance at which an extent is checked to be in the page cache.
+const PROBE_BYTES: usize = 128 << 10;
+
 impl Partition {
     /// Finds batches as [`Self::read_memory`] does, in files that are in the page cache. The result has none in
     /// [`Read::batches`]. Returns `None` if any of the records have to be loaded or read.
@@ -89,7 +92,7 @@ impl Walk {
         let is_whole = offsets.start == self.offset
             && offsets.end <= self.end
             && self.budget.has_room(extent.len())
-            && extent.peek(extent.len() - 1, &mut [0]);
+            && (0..extent.len()).rev().step_by(PROBE_BYTES).all(|at| extent.peek(at, &mut [0]));
         if is_whole {
             self.budget.take(extent.len());
             self.offset = offsets.end;
