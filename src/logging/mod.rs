@@ -26,7 +26,7 @@ const DEFAULT_FILTER: &str = "warn,klamm=info";
 const ROOT: &str = "root";
 
 /// Modules of klamm, each of which is a logger.
-const MODULES: [&str; 34] = [
+const MODULES: [&str; 33] = [
     "admin",
     "api",
     "backup",
@@ -37,7 +37,6 @@ const MODULES: [&str; 34] = [
     "config",
     "console",
     "coordinator",
-    "crc32c",
     "error",
     "faults",
     "http_client",

@@ -6,7 +6,6 @@ use regex::Regex;
 use uuid::Uuid;
 
 use super::instances::Identity;
-use klamm_base::crc32c;
 use klamm_config::ClientMetricsConfig;
 use klamm_config::group::client_pattern;
 

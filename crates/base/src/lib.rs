@@ -1,7 +1,6 @@
 //! Types, error codes, clocks, metrics and process state that all of klamm uses.
 
 pub mod clock;
-pub mod crc32c;
 pub mod error;
 pub mod log;
 pub mod metrics;

@@ -4,7 +4,6 @@ use std::sync::LazyLock;
 
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use klamm_base::crc32c;
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 /// htmx processes the page right after its script has run. An extension in a later script would sometimes miss that.

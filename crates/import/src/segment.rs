@@ -7,7 +7,6 @@ use bytes::Bytes;
 
 use crate::error::{At as _, ImportError};
 use crate::log_files::LogFile;
-use klamm_base::crc32c;
 use klamm_base::types::Offset;
 use klamm_protocol::batch::{
     ATTRIBUTES_AT, BatchView, CRC_AT, HEADER_BYTES, LENGTH_PREFIX_BYTES, MAGIC_AT, MAGIC_V2,

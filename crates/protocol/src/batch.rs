@@ -7,7 +7,6 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::compression::{Compression, MAX_INFLATED_BYTES, decompress};
 use super::varint;
-use klamm_base::crc32c;
 use klamm_base::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
 
 /// Size of a batch's header.

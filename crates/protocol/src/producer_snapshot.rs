@@ -2,7 +2,6 @@
 
 use bytes::{Buf as _, BufMut as _};
 
-use klamm_base::crc32c;
 use klamm_base::types::{Offset, ProducerEpoch, ProducerId, TimestampMs};
 
 const VERSION: i16 = 1;

@@ -7,7 +7,6 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use klamm_base::crc32c;
 use klamm_base::platform::FileExt as _;
 
 const FILE_HEADER_BYTES: u64 = 30;

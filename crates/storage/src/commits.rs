@@ -14,7 +14,6 @@ use std::path::{Path, PathBuf};
 
 use rocksdb::MergeOperands;
 
-use klamm_base::crc32c;
 use klamm_base::platform::{FileExt as _, boot_id};
 
 const FILE: &str = "last-commit";

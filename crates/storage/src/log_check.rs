@@ -8,7 +8,6 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use super::blob_file::mask;
-use klamm_base::crc32c;
 
 const BLOCK_BYTES: u64 = 32 << 10;
 /// Checksum, length and type of a fragment.

@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 use crate::index::IndexFiles;
 use crate::record::checked;
 use crate::segment::{Segment, State};
-use klamm_base::crc32c;
 use klamm_base::types::{
     LeaderEpoch, NodeId, Offset, TimestampMs, TopicIdPartition, kafka_id, parse_kafka_id,
 };

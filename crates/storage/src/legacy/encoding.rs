@@ -1,7 +1,6 @@
 //! RocksDB's encodings of numbers, strings and blob file footers.
 
 use crate::blob_file::mask;
-use klamm_base::crc32c;
 
 /// Consumes a varint.
 pub(super) fn number(bytes: &mut &[u8]) -> Option<u64> {

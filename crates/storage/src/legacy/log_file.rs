@@ -5,7 +5,6 @@
 use std::io::{self, Read, Write};
 
 use crate::blob_file::mask;
-use klamm_base::crc32c;
 
 const BLOCK_BYTES: usize = 32 << 10;
 /// Checksum, length and kind of a fragment.
