@@ -29,7 +29,7 @@ const INFINITIES: [(&str, i128); 2] = [("-infinity", i128::MIN), ("infinity", i1
 type Scalar = fn(&Context<'_>) -> Result<Value>;
 
 /// Each is NULL if an argument is.
-const SCALARS: [(&str, i32, Scalar); 23] = [
+const SCALARS: [(&str, i32, Scalar); 24] = [
     ("regexp", 2, |call| {
         let pattern = call.get_or_create_aux(0, |pattern| regex::Regex::new(&text(pattern)))?;
         Ok(pattern.is_match(&text(call.get_raw(1))).into())
@@ -81,7 +81,16 @@ const SCALARS: [(&str, i32, Scalar); 23] = [
     ("klamm_sortable", 1, |call| {
         call.get_raw(0).as_str().map_or_else(|_| call.get(0), |text| Ok(sortable(text).into()))
     }),
-    ("klamm_time", 3, time),
+    ("klamm_midnight", 1, |call| {
+        let time = call.get_raw(0).as_str().map(sortable).unwrap_or_default();
+        time.strip_suffix(" 00:00:00").map_or_else(|| call.get(0), |date| Ok(date.to_owned().into()))
+    }),
+    // Records without a schema often have a blank for a missing time.
+    (
+        "klamm_time",
+        3,
+        |call| if call.get_raw(0) == ValueRef::Text(b"") { Ok(Value::Null) } else { time(call) },
+    ),
     ("klamm_try_time", 3, |call| time(call).or_else(|_| call.get(0))),
     ("klamm_iso", 3, |call| {
         let time = kind(call)?.with_digits(call.get::<u8>(2)?.min(9));

@@ -19,7 +19,7 @@ const OF_NUMBERS: &str = "abs ceil floor median round sign total";
 const COUNTS: &str = "dense_rank glob instr length like ntile rank regexp row_number";
 
 /// Functions that return one of their first argument's values.
-const PICKING: &str = "coalesce first_value ifnull lag last_value lead max min nth_value";
+const PICKING: &str = "first_value lag last_value lead max min nth_value";
 
 fn is_among(names: &str, name: &str) -> bool {
     names.split(' ').any(|known| known == name)
@@ -54,14 +54,12 @@ impl<'a> Rewriter<'a, '_> {
             return Ok(scalar);
         }
         let kind = self.convert_arguments(&mut name, &mut terms)?;
-        let origin = (kind == Type::Unknown && is_among(PICKING, &name)).then(|| {
-            // The first alternative may be NULL in all rows.
-            let sampled = terms
-                .iter()
-                .find(|term| is_among("coalesce ifnull", &name) && self.has_numbers(term).is_some());
-            sampled.or(terms.first())?.origin.clone()
-        });
-        let origin = origin.flatten();
+        let alternatives = match &*name {
+            "coalesce" | "ifnull" => &terms[..],
+            "iif" | "if" => terms.get(1..).unwrap_or_default(),
+            name => &terms[..terms.len().min(is_among(PICKING, name).into())],
+        };
+        let origin = (kind == Type::Unknown).then(|| self.sampled_origin(alternatives)).flatten();
         let name = crate::database::quoted(&name);
         if !is_aggregate
             && let [first, rest @ ..] = &terms[..]

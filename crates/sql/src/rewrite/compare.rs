@@ -49,6 +49,13 @@ impl<'a> Rewriter<'a, '_> {
             self.done.warnings.extend(unknown.map(warning));
         }
         self.question_envelope_keys(&Vec::from_iter(&*terms));
+        // Blanks from a topic without a schema must be excludable.
+        if let (Test::Equality, [time, blank]) = (test, &*terms)
+            && time.kind.time().is_some()
+            && blank.literal.as_deref() == Some("")
+        {
+            return Ok(());
+        }
         if test == Test::Order {
             self.question_times(terms);
             if self.order_texts_as_times(terms) {
@@ -175,13 +182,14 @@ impl<'a> Rewriter<'a, '_> {
             && self.has_numbers(term) != Some(true)
     }
 
-    /// Gives times one spelling if a literal has a date and a time of day. Any other text keeps its order.
+    /// Gives the times among texts one spelling. Any other text keeps its order.
     fn order_texts_as_times(&self, terms: &mut [Term<'a>]) -> bool {
         let is_text =
             |term: &Term<'_>| term.literal.is_some() && term.kind == Type::Text || self.may_be_time(term);
-        let has_clock = |text: &String| text.contains(':') && Kind::Utc.parse(text).is_some();
-        let applies =
-            terms.iter().filter_map(|term| term.literal.as_ref()).any(has_clock) && terms.iter().all(is_text);
+        let is_word = |term: &Term<'_>| {
+            term.literal.as_ref().is_some_and(|text| !text.starts_with(|first: char| first.is_ascii_digit()))
+        };
+        let applies = terms.iter().all(is_text) && !terms[1..].iter().all(is_word);
         for term in terms.iter_mut().filter(|_| applies) {
             *term = term.wrap("klamm_sortable(", ")", Type::Text);
         }

@@ -226,7 +226,8 @@ impl<'a> Rewriter<'a, '_> {
                 .map(|(test, result)| format!(" WHEN {} THEN {}", test.sql, result.sql)),
         );
         sql.extend(results.get(branches.len()).map(|result| format!(" ELSE {}", result.sql)));
-        Ok(Term::new(sql + " END", kind))
+        let origin = (kind == Type::Unknown).then(|| self.sampled_origin(&results)).flatten();
+        Ok(Term { origin, ..Term::new(sql + " END", kind) })
     }
 }
 

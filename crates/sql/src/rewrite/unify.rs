@@ -1,10 +1,11 @@
 //! One type for the alternatives of a value: the arms of a compound `SELECT`, or the results of `CASE` and `coalesce`.
 
 use super::term::is_time;
-use super::{Result, Rewriter, Term, Type, refuse};
+use super::{Origin, Result, Rewriter, Term, Type, refuse};
+use crate::database::string;
 use klamm_schema::value::connect::Envelope;
 use klamm_schema::value::time::Kind;
-use klamm_schema::value::{Evolution, Reading, Shape};
+use klamm_schema::value::{Evolution, Field, Reading, Shape};
 
 impl<'a> Rewriter<'a, '_> {
     /// Converts the results of `CASE` or a function, and returns their type.
@@ -17,12 +18,22 @@ impl<'a> Rewriter<'a, '_> {
         Ok(self.unify_arms(terms, false))
     }
 
+    /// The origin by which alternatives without a schema are sampled. The first may be NULL in all rows.
+    pub(super) fn sampled_origin(&self, terms: &[Term<'a>]) -> Option<Origin> {
+        terms.iter().find(|term| self.has_numbers(term).is_some()).or(terms.first())?.origin.clone()
+    }
+
     /// Converts the terms, and returns their type. If they are compared, one that is no time fails, as it would match nothing.
     pub(super) fn unify_arms(&mut self, terms: &mut [Term<'a>], are_compared: bool) -> Type<'a> {
         self.merge_shapes(terms);
         let to_time = if are_compared { "klamm_time(" } else { "klamm_try_time(" };
         let time = terms.iter().filter_map(|term| term.kind.time()).min_by_key(|time| time.tick());
-        // A date is compared as its text.
+        if time.is_some_and(|time| time.kind == Kind::Date) {
+            // A date is compared as its text, and equals its midnight.
+            for term in terms.iter_mut().filter(|term| self.may_be_time(term)) {
+                *term = term.wrap("klamm_midnight(", ")", term.kind);
+            }
+        }
         if let Some(time) = time.filter(|time| time.kind != Kind::Date)
             && terms.iter().any(|term| {
                 self.may_be_time(term)
@@ -70,7 +81,14 @@ impl<'a> Rewriter<'a, '_> {
         }
         let mut merged = shapes.into_iter().chain(payloads).cloned().reduce(Shape::merge).unwrap_or_default();
         if has_untyped {
-            forget_units(&mut merged);
+            for path in forget_units(&mut merged, "$") {
+                let has_numbers = |term: &Term<'_>| {
+                    self.has_numbers(&term.extract(&string(&path), &Shape::Any, false)) == Some(true)
+                };
+                if terms.iter().any(|term| term.kind.shape() == Some(&Shape::Any) && has_numbers(term)) {
+                    self.conflicts.extend(path.rsplit('"').nth(1).map(str::to_owned));
+                }
+            }
         }
         let merged = &*topic.merged_shapes.alloc(merged);
         for term in terms {
@@ -81,14 +99,22 @@ impl<'a> Rewriter<'a, '_> {
     }
 }
 
-/// Keeps numbers without a schema from counting in the unit of another topic's times.
-fn forget_units(shape: &mut Shape) {
-    if let Shape::Ticks(time) = *shape {
+/// Keeps numbers without a schema from counting in the unit of another topic's times. Returns the paths of those.
+fn forget_units(shape: &mut Shape, path: &str) -> Vec<String> {
+    if let Shape::Ticks(time) | Shape::Time(time) = *shape {
         *shape = Shape::Time(time);
-    } else if let Shape::Nullable(_, inner) | Shape::Array(inner) | Shape::Map(inner) = shape {
-        forget_units(inner);
+        vec![path.to_owned()]
+    } else if let Shape::Nullable(_, inner) | Shape::Map(inner) = shape {
+        forget_units(inner, path)
+    } else if let Shape::Array(item) = shape {
+        forget_units(item, &format!("{path}[0]"))
     } else if let Shape::Record(record) = shape {
-        record.fields.iter_mut().for_each(|field| forget_units(&mut field.shape));
+        let within = |field: &mut Field| {
+            forget_units(&mut field.shape, &format!("{path}.{}", serde_json::Value::from(&*field.name)))
+        };
+        record.fields.iter_mut().flat_map(within).collect()
+    } else {
+        Vec::new()
     }
 }
 

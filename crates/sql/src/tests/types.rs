@@ -86,6 +86,18 @@ async fn values_keep_their_meaning() {
             "1",
         ),
         ("select coalesce(at, zip) = '9' from t where id = 1", "0"),
+        (
+            "with p(a, b) as (values ('2026-01-01 08:00', '2026-01-01 10:00')) select s from j, p where at between a and b",
+            "b",
+        ),
+        (
+            "select count(*) from (select day from t intersect select '1970-01-01' || substr(at, 11) from j)",
+            "1",
+        ),
+        (
+            "select count(*) from (select at from t union all select iif(n > 0.1, '', at) from j) where at <> '' and at > '2025-01-01'",
+            "3",
+        ),
         ("select s from j where at < '2026-01-01 08:00'", "a"),
         ("select count(*), sum(n) from (select key, 1 n from j union all select id, 2 from t)", "5|8"),
         ("select min(key) from j union all select min(id) from t", "1 1"),
@@ -186,6 +198,10 @@ async fn what_has_no_meaning_is_refused() {
         ("select 1 from t join (select key as id from j) using (id)", "compare them with ON"),
         ("select id from t except select key from j", "convert one with CAST"),
         ("select 1 from j where coalesce(value->>'none', n) > '2026-01-01'", "a number is compared with"),
+        (
+            "select 1 from j where case when s is null then null else n end > '2026-01-01'",
+            "a number is compared with",
+        ),
         ("select coalesce(at, id) from t", "either a time or a number"),
         ("select at from t except select n from j", "convert one with CAST"),
         ("select at from t except select id from t", "convert one with CAST"),
@@ -381,8 +397,9 @@ async fn combined_values_do_not_borrow_each_others_types() {
     };
     let sql = "select value->>'n' from (select value from a union all select value from b)";
     assert_eq!(rows(&run(sql, topics(r#"{"n":7}"#)).await), ["1970-01-01T00:00:00.000Z", "7"]);
-    let table = run(sql, topics(&wrap(r#""type":"string""#, r#""x""#))).await;
-    assert!(table.inputs[0].warnings()[0].contains("'n' has different types"));
+    for other in [r#"{"n":7}"#, &wrap(r#""type":"string""#, r#""x""#)] {
+        assert!(run(sql, topics(other)).await.inputs[0].warnings()[0].contains("'n' has different types"));
+    }
 }
 
 #[test]
