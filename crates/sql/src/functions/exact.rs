@@ -10,6 +10,8 @@ use klamm_schema::value::decimal;
 const NEGATIVE: u8 = 0;
 const ZERO: u8 = 1;
 const POSITIVE: u8 = 2;
+/// Longer than a time.
+const PLACEHOLDER_PREFIX_BYTES: usize = 17;
 
 /// The sign, the position of the point, the digits without trailing zeros, and a terminator. All but the sign is inverted for
 /// a negative number.
@@ -66,6 +68,16 @@ pub fn pack_time(nanos: i128) -> Vec<u8> {
 
 pub fn unpack_time(bytes: &[u8]) -> Option<i128> {
     Some(i128::from_be_bytes(bytes.try_into().ok()?) ^ i128::MIN)
+}
+
+/// A text in the place of a time, such as the `'none'` of `coalesce(paid, 'none')`. It sorts as it would among ISO 8601 texts.
+pub fn pack_placeholder(text: &str) -> Vec<u8> {
+    [&[if text < "1" { 0x01 } else { 0xfe }; PLACEHOLDER_PREFIX_BYTES], text.as_bytes()].concat()
+}
+
+pub fn unpack_placeholder(bytes: &[u8]) -> Option<&str> {
+    let text = str::from_utf8(bytes.get(PLACEHOLDER_PREFIX_BYTES..)?).ok()?;
+    (pack_placeholder(text) == bytes).then_some(text)
 }
 
 #[cfg(test)]

@@ -9,7 +9,10 @@ use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, Result};
 
 use crate::supervisor::Limits;
-use exact::{nearest, pack_decimal, pack_time, show_decimal, unpack_decimal, unpack_time};
+use exact::{
+    nearest, pack_decimal, pack_placeholder, pack_time, show_decimal, unpack_decimal, unpack_placeholder,
+    unpack_time,
+};
 use klamm_schema::value::connect::Envelope;
 use klamm_schema::value::decimal;
 use klamm_schema::value::time::{Kind, Temporal};
@@ -29,7 +32,7 @@ const INFINITIES: [(&str, i128); 2] = [("-infinity", i128::MIN), ("infinity", i1
 type Scalar = fn(&Context<'_>) -> Result<Value>;
 
 /// Each is NULL if an argument is.
-const SCALARS: [(&str, i32, Scalar); 24] = [
+const SCALARS: [(&str, i32, Scalar); 25] = [
     ("regexp", 2, |call| {
         let pattern = call.get_or_create_aux(0, |pattern| regex::Regex::new(&text(pattern)))?;
         Ok(pattern.is_match(&text(call.get_raw(1))).into())
@@ -85,12 +88,8 @@ const SCALARS: [(&str, i32, Scalar); 24] = [
         let time = call.get_raw(0).as_str().map(sortable).unwrap_or_default();
         time.strip_suffix(" 00:00:00").map_or_else(|| call.get(0), |date| Ok(date.to_owned().into()))
     }),
-    // Records without a schema often have a blank for a missing time.
-    (
-        "klamm_time",
-        3,
-        |call| if call.get_raw(0) == ValueRef::Text(b"") { Ok(Value::Null) } else { time(call) },
-    ),
+    ("klamm_placeholder", 1, |call| Ok(pack_placeholder(&text(call.get_raw(0))).into())),
+    ("klamm_time", 3, time),
     ("klamm_try_time", 3, |call| time(call).or_else(|_| call.get(0))),
     ("klamm_iso", 3, |call| {
         let time = kind(call)?.with_digits(call.get::<u8>(2)?.min(9));
@@ -226,6 +225,11 @@ fn kind(call: &Context<'_>) -> Result<Kind> {
 /// Takes a text, a number or a packed time, the kind, and the nanoseconds of a tick; 0 if numbers have no known unit.
 fn time(call: &Context<'_>) -> Result<Value> {
     let (value, kind, tick) = (call.get_raw(0), kind(call)?, call.get::<i64>(2)?);
+    // Records without a schema often have a blank for a missing time.
+    let blank = (value == ValueRef::Text(b"")).then_some("");
+    if let Some(placeholder) = blank.or_else(|| unpack_placeholder(value.as_blob().ok()?)) {
+        return Ok(pack_placeholder(placeholder).into());
+    }
     let counted = || match value.as_i64() {
         _ if tick == 0 => None,
         Ok(ticks) => Some(i128::from(ticks) * i128::from(tick)),
@@ -246,7 +250,9 @@ pub fn parse_time(text: &str, kind: Kind) -> Option<i128> {
 
 /// The text of a time, or else its ticks.
 pub fn show_time(bytes: &[u8], time: Temporal) -> Option<Value> {
-    let nanos = unpack_time(bytes)?;
+    let Some(nanos) = unpack_time(bytes) else {
+        return unpack_placeholder(bytes).map(|text| text.to_owned().into());
+    };
     time.format_nanos(nanos)
         .or_else(|| Some(INFINITIES.iter().find(|(_, end)| *end == nanos)?.0.to_owned()))
         .map(Value::Text)

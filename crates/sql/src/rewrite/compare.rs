@@ -49,12 +49,13 @@ impl<'a> Rewriter<'a, '_> {
             self.done.warnings.extend(unknown.map(warning));
         }
         self.question_envelope_keys(&Vec::from_iter(&*terms));
-        // Blanks from a topic without a schema must be excludable.
-        if let (Test::Equality, [time, blank]) = (test, &*terms)
-            && time.kind.time().is_some()
-            && blank.literal.as_deref() == Some("")
+        if let Some(kind) =
+            terms.iter().map(|term| term.kind).find(|kind| test == Test::Equality && kind.time().is_some())
         {
-            return Ok(());
+            let is_known = |text: &String| text.is_empty() || self.placeholders.contains(text);
+            for term in terms.iter_mut().filter(|term| term.literal.as_ref().is_some_and(is_known)) {
+                *term = term.wrap("klamm_placeholder(", ")", kind);
+            }
         }
         if test == Test::Order {
             self.question_times(terms);
@@ -198,8 +199,10 @@ impl<'a> Rewriter<'a, '_> {
 
     /// True if there is a time among the first values of a term.
     pub(super) fn has_times(&self, term: &Term<'_>, kind: Kind) -> bool {
-        self.sample(term, &format!("max(typeof(klamm_try_time(one, {}, 0)) = 'blob')", kind as u8))
-            == Some(true)
+        self.sample(
+            term,
+            &format!("max(one <> '' AND typeof(klamm_try_time(one, {}, 0)) = 'blob')", kind as u8),
+        ) == Some(true)
     }
 
     /// Warns if times are ordered against a text that looks like one, but is not.

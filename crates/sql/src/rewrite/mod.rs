@@ -60,6 +60,8 @@ struct Rewriter<'a, 'd> {
     is_in_modifier: bool,
     /// Fields that have different types in values that were combined.
     conflicts: BTreeSet<String>,
+    /// Texts that are alternatives to a time.
+    placeholders: BTreeSet<String>,
     done: Rewritten<'a>,
 }
 
@@ -86,6 +88,7 @@ pub fn rewrite<'a>(database: &Connection, sql: &str, topics: &'a [Topic]) -> Res
         has_packed_window: false,
         is_in_modifier: false,
         conflicts: BTreeSet::new(),
+        placeholders: BTreeSet::new(),
         done: Rewritten::default(),
     };
     let query = rewriter.select(select)?;

@@ -26,34 +26,48 @@ impl<'a> Rewriter<'a, '_> {
     /// Converts the terms, and returns their type. If they are compared, one that is no time fails, as it would match nothing.
     pub(super) fn unify_arms(&mut self, terms: &mut [Term<'a>], are_compared: bool) -> Type<'a> {
         self.merge_shapes(terms);
-        let to_time = if are_compared { "klamm_time(" } else { "klamm_try_time(" };
-        let time = terms.iter().filter_map(|term| term.kind.time()).min_by_key(|time| time.tick());
-        if time.is_some_and(|time| time.kind == Kind::Date) {
+        self.unify_times(terms, are_compared);
+        unify_scalars(terms)
+    }
+
+    /// Where one alternative is a time, makes times of the texts. As text, one instant would have several spellings.
+    fn unify_times(&mut self, terms: &mut [Term<'a>], are_compared: bool) {
+        let unit =
+            terms.iter().find_map(|term| if let Type::Epoch(unit) = term.kind { Some(unit) } else { None });
+        let has_times = |kind| terms.iter().any(|term| self.may_be_time(term) && self.has_times(term, kind));
+        let packed = terms.iter().filter_map(|term| term.kind.time()).min_by_key(|time| time.tick());
+        let Some(time) = packed.or(unit.filter(|unit| has_times(unit.kind))) else { return };
+        if time.kind == Kind::Date {
             // A date is compared as its text, and equals its midnight.
             for term in terms.iter_mut().filter(|term| self.may_be_time(term)) {
                 *term = term.wrap("klamm_midnight(", ")", term.kind);
             }
+            return;
         }
-        if let Some(time) = time.filter(|time| time.kind != Kind::Date)
-            && terms.iter().any(|term| {
-                self.may_be_time(term)
-                    && (are_compared || term.origin.is_none() || self.has_times(term, time.kind))
-            })
-            && terms
-                .iter()
-                .all(|term| term.kind == Type::Null || is_time(term, time.kind) || self.may_be_time(term))
+        let is_placeholder =
+            |term: &Term<'_>| term.kind == Type::Text && term.literal.is_some() && !is_time(term, time.kind);
+        let mut others =
+            terms.iter().filter(|term| term.kind != Type::Null && !is_time(term, time.kind)).peekable();
+        let is_prose =
+            |term: &Term<'_>| !are_compared && term.origin.is_some() && !self.has_times(term, time.kind);
+        if others.peek().is_none()
+            || !others.all(|term| is_placeholder(term) || self.may_be_time(term) && !is_prose(term))
         {
-            let kind = Type::Time { time, has_ticks: false };
-            for term in terms.iter_mut().filter(|term| term.kind != Type::Null) {
-                if self.may_be_time(term) {
-                    *term = term.wrap(to_time, &format!(", {}, 0)", time.kind as u8), kind);
-                } else if term.kind.time().is_none() {
-                    *term = term.time(time.kind, None);
-                }
-                term.kind = kind;
-            }
+            return;
         }
-        unify_scalars(terms)
+        let kind = Type::Time { time, has_ticks: false };
+        let to_time = if are_compared { "klamm_time(" } else { "klamm_try_time(" };
+        for term in terms.iter_mut().filter(|term| term.kind != Type::Null) {
+            if is_placeholder(term) {
+                self.placeholders.extend(term.literal.clone());
+                *term = term.wrap("klamm_placeholder(", ")", kind);
+            } else if self.may_be_time(term) {
+                *term = term.wrap(to_time, &format!(", {}, 0)", time.kind as u8), kind);
+            } else if term.kind.time().is_none() {
+                *term = term.time(time.kind, None);
+            }
+            term.kind = kind;
+        }
     }
 
     /// Gives all JSON values, or all keys, one shape, so that paths into them keep their types.

@@ -98,6 +98,16 @@ async fn values_keep_their_meaning() {
             "select count(*) from (select at from t union all select iif(n > 0.1, '', at) from j) where at <> '' and at > '2025-01-01'",
             "3",
         ),
+        (
+            "select t.id from t left join j on j.s = 'a' and t.id > 1 where coalesce(t.at, '') = coalesce(j.at, '')",
+            "2",
+        ),
+        (
+            "select coalesce(at, 'none') a from t order by a",
+            "2026-01-01T00:00:00Z 2026-01-01T00:00:00.500Z none",
+        ),
+        ("select id from t where ifnull(at, 'none') in ('none', '2026-01-01 00:00')", "2 3"),
+        ("select count(*) from j where iif(n > 0.1, at, timestamp) > '2023-01-01'", "2"),
         ("select s from j where at < '2026-01-01 08:00'", "a"),
         ("select count(*), sum(n) from (select key, 1 n from j union all select id, 2 from t)", "5|8"),
         ("select min(key) from j union all select min(id) from t", "1 1"),
