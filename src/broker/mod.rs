@@ -220,11 +220,10 @@ impl Broker {
             settings.cluster_id.or_else(|| endpoints.controllers.cluster_id().filter(|_| is_new));
         let options = StoreOptions { node_id: config.node_id, cluster_id };
         let Extension { faults, memory, routes, is_rewound, story } = extension;
-        let story = story.unwrap_or_else(|| clock.clone().into());
         let environment = Environment {
             data: &data,
+            story: story.unwrap_or_else(|| clock.clone().into()),
             clock,
-            story,
             levels: settings.levels,
             faults,
             is_rewound,
@@ -290,7 +289,6 @@ impl Broker {
         tasks::run_cleaner(&handles, &tasks);
         upkeep::run_token_expiry(&handles, &config, &tasks);
         upkeep::run_metrics_upkeep(&handles, &tasks);
-        upkeep::run_cache_expiry(&handles, &tasks);
         tasks::run_broker_checks(&handles, &tasks);
         tasks::run_leaderless_reports(&handles, &tasks);
         tasks::run_join_check(&handles, settings.controllers, &tasks);

@@ -66,6 +66,7 @@ pub(super) fn run_retention(handles: &Arc<BrokerHandles>, config: &BrokerConfig,
     let checkpoints = logs().run_checkpoints(config.high_watermark_checkpoint_interval_ms());
     tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(checkpoints));
     tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(logs().run_syncs()));
+    tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(logs().run_cache_expiry()));
     let check_ms = config.producer_id_expiration_check_interval_ms.into();
     spawn_cleanup(handles, tasks, logs().run_producer_id_expiration(check_ms));
     let (delay_ms, interval_ms) = (config.log_initial_task_delay_ms, config.log_retention_check_interval_ms);

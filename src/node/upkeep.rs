@@ -10,19 +10,6 @@ use klamm_base::metrics::UPKEEP_INTERVAL;
 use klamm_config::BrokerConfig;
 use klamm_metadata::controller::tokens;
 
-/// Consumers that keep up have read a record long before it is this old.
-const CACHE_INTERVAL: Duration = Duration::from_secs(15);
-
-/// Frees the caches of records after a load has ended.
-pub(crate) fn run_cache_expiry(handles: &BrokerHandles, tasks: &TaskTracker) {
-    let (logs, stopping) = (Arc::clone(&handles.logs), handles.stopping.clone());
-    tasks.spawn(async move {
-        while stopping.run_until_cancelled(tokio::time::sleep(CACHE_INTERVAL)).await.is_some() {
-            logs.expire_caches();
-        }
-    });
-}
-
 /// Bounds the memory of metrics: drops recorded times that nobody scrapes, expired client metrics, and the counters
 /// of topics and share partitions that are no longer on this broker.
 pub(crate) fn run_metrics_upkeep(handles: &Arc<BrokerHandles>, tasks: &TaskTracker) {

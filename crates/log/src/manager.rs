@@ -41,6 +41,8 @@ pub struct LogSettings {
 
 /// Holds some tenths of a second at full speed, so that consumers that keep up read from memory.
 const TAIL_BYTES: usize = 24 << 20;
+/// Consumers that keep up have read a record long before it is this old.
+const CACHE_INTERVAL_MS: i64 = 15_000;
 
 impl Default for LogSettings {
     fn default() -> Self {
@@ -299,10 +301,14 @@ impl LogManager {
         self.shared.store.load_extents(wanted)
     }
 
-    /// Frees the cached records that are older than the previous call.
-    pub fn expire_caches(&self) {
-        self.shared.tails.expire();
-        self.shared.store.expire_cache();
+    /// Frees the caches of records after a load has ended. Never returns; drop the future to stop it.
+    pub async fn run_cache_expiry(self: Arc<Self>) {
+        let clock = self.shared.clock.pace().clone();
+        loop {
+            clock.sleep_until(clock.steady_ms().saturating_add(CACHE_INTERVAL_MS)).await;
+            self.shared.tails.expire();
+            self.shared.store.expire_cache();
+        }
     }
 
     /// Holds back appends, so that those of several requests are written together.
