@@ -70,9 +70,10 @@ pub fn unpack_time(bytes: &[u8]) -> Option<i128> {
     Some(i128::from_be_bytes(bytes.try_into().ok()?) ^ i128::MIN)
 }
 
-/// A text in the place of a time, such as the `'none'` of `coalesce(paid, 'none')`. It sorts as it would among ISO 8601 texts.
+/// A text in the place of a time, such as the `'none'` of `coalesce(paid, 'none')`. Like text, it sorts before or after the times
+/// of this millennium.
 pub fn pack_placeholder(text: &str) -> Vec<u8> {
-    [&[if text < "1" { 0x01 } else { 0xfe }; PLACEHOLDER_PREFIX_BYTES], text.as_bytes()].concat()
+    [&[if text < "2" { 0x01 } else { 0xfe }; PLACEHOLDER_PREFIX_BYTES], text.as_bytes()].concat()
 }
 
 pub fn unpack_placeholder(bytes: &[u8]) -> Option<&str> {

@@ -149,7 +149,8 @@ fn failed(text: String) -> rusqlite::Error {
 }
 
 fn not_a(value: ValueRef<'_>, expected: &str) -> rusqlite::Error {
-    let shown: String = text(value).chars().take(80).collect();
+    let placeholder = value.as_blob().ok().and_then(unpack_placeholder);
+    let shown: String = text(placeholder.map_or(value, ValueRef::from)).chars().take(80).collect();
     failed(format!(
         "'{shown}' is not {expected}: exclude such values in WHERE, or convert them with CAST or CASE"
     ))

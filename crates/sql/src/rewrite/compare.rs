@@ -199,10 +199,8 @@ impl<'a> Rewriter<'a, '_> {
 
     /// True if there is a time among the first values of a term.
     pub(super) fn has_times(&self, term: &Term<'_>, kind: Kind) -> bool {
-        self.sample(
-            term,
-            &format!("max(one <> '' AND typeof(klamm_try_time(one, {}, 0)) = 'blob')", kind as u8),
-        ) == Some(true)
+        let has_time = format!("max(typeof(klamm_try_time(one, {}, 0)) = 'blob')", kind as u8);
+        self.sample(&term.wrap("nullif(", ", '')", term.kind), &has_time) == Some(true)
     }
 
     /// Warns if times are ordered against a text that looks like one, but is not.

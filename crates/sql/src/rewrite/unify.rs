@@ -34,9 +34,15 @@ impl<'a> Rewriter<'a, '_> {
     fn unify_times(&mut self, terms: &mut [Term<'a>], are_compared: bool) {
         let unit =
             terms.iter().find_map(|term| if let Type::Epoch(unit) = term.kind { Some(unit) } else { None });
-        let has_times = |kind| terms.iter().any(|term| self.may_be_time(term) && self.has_times(term, kind));
         let packed = terms.iter().filter_map(|term| term.kind.time()).min_by_key(|time| time.tick());
-        let Some(time) = packed.or(unit.filter(|unit| has_times(unit.kind))) else { return };
+        // The record's timestamp is a number, unless it meets a date or a text that is a time.
+        let is_date = |term: &Term<'_>| {
+            !matches!(term.kind, Type::Epoch(_)) && is_time(term, Kind::Utc)
+                || self.may_be_time(term) && self.has_times(term, Kind::Utc)
+        };
+        let unit =
+            unit.filter(|_| packed.is_none_or(|time| time.kind == Kind::Date) && terms.iter().any(is_date));
+        let Some(time) = unit.or(packed) else { return };
         if time.kind == Kind::Date {
             // A date is compared as its text, and equals its midnight.
             for term in terms.iter_mut().filter(|term| self.may_be_time(term)) {
@@ -50,7 +56,7 @@ impl<'a> Rewriter<'a, '_> {
             terms.iter().filter(|term| term.kind != Type::Null && !is_time(term, time.kind)).peekable();
         let is_prose =
             |term: &Term<'_>| !are_compared && term.origin.is_some() && !self.has_times(term, time.kind);
-        if others.peek().is_none()
+        if unit.is_none() && others.peek().is_none()
             || !others.all(|term| is_placeholder(term) || self.may_be_time(term) && !is_prose(term))
         {
             return;

@@ -59,57 +59,6 @@ async fn values_keep_their_meaning() {
         ("select id from t where amount > 12345678901234567890.19", "2"),
         ("select count(*) from t a join t b using ('id')", "3"),
         ("select count(*) from (select s from j union select id from t)", "5"),
-        ("select sum(value->>'id'), min(value->>'$.amount') from t", "6|0.10"),
-        (
-            "select sum(value->>'id'), count(value->>'$.payload.id') from (select value from t union all select value from j)",
-            "9|3",
-        ),
-        ("select sum(json(value)->>'id'), sum(json_extract(value, '$.' || 'id')) from t", "6|6"),
-        (
-            "select count(*), sum(value->>'amount' * 3 = 0.3) from (select value from t union all select value from u) where value->>'at' < '2026-01-01 00:30'",
-            "4|2",
-        ),
-        (
-            "select count(*) from (select value from t union all select value from j) where value->>'at' < '2026-01-01 00:30'",
-            "3",
-        ),
-        ("select count(*) from (select at from t intersect select at from j)", "1"),
-        ("select count(*) from (select at from t intersect select iif(n > 0, at || '', null) from j)", "1"),
-        ("select count(*) from (select at from t union all select s from j) where at like '2026%'", "2"),
-        ("select s from j where case when n is null then s else at end < '2026-01-01 08:00'", "a"),
-        (
-            "select count(*) from j where substr(at, 1, 19) || ' UTC' between '2026-01' and '2026-01-01 08:00'",
-            "1",
-        ),
-        (
-            "select count(*) from j where at >= '2026-01-01 10:00:00.000+01:00' and at < '2026-01-01 09:00:00.5'",
-            "1",
-        ),
-        ("select coalesce(at, zip) = '9' from t where id = 1", "0"),
-        (
-            "with p(a, b) as (values ('2026-01-01 08:00', '2026-01-01 10:00')) select s from j, p where at between a and b",
-            "b",
-        ),
-        (
-            "select count(*) from (select day from t intersect select '1970-01-01' || substr(at, 11) from j)",
-            "1",
-        ),
-        (
-            "select count(*) from (select at from t union all select iif(n > 0.1, '', at) from j) where at <> '' and at > '2025-01-01'",
-            "3",
-        ),
-        (
-            "select t.id from t left join j on j.s = 'a' and t.id > 1 where coalesce(t.at, '') = coalesce(j.at, '')",
-            "2",
-        ),
-        (
-            "select coalesce(at, 'none') a from t order by a",
-            "2026-01-01T00:00:00Z 2026-01-01T00:00:00.500Z none",
-        ),
-        ("select id from t where ifnull(at, 'none') in ('none', '2026-01-01 00:00')", "2 3"),
-        ("select count(*) from j where iif(n > 0.1, at, timestamp) > '2023-01-01'", "2"),
-        ("select s from j where at < '2026-01-01 08:00'", "a"),
-        ("select count(*), sum(n) from (select key, 1 n from j union all select id, 2 from t)", "5|8"),
         ("select min(key) from j union all select min(id) from t", "1 1"),
         ("select id from t except select cast(key as integer) from j", "3"),
         ("select max(id) from t union select 'all' union select max(s) from j order by 1", "3 all b"),
@@ -188,6 +137,72 @@ async fn values_keep_their_meaning() {
 }
 
 #[tokio::test]
+async fn types_survive_unions_and_alternatives() {
+    for (sql, expected) in [
+        ("select sum(value->>'id'), min(value->>'$.amount') from t", "6|0.10"),
+        (
+            "select sum(value->>'id'), count(value->>'$.payload.id') from (select value from t union all select value from j)",
+            "9|3",
+        ),
+        ("select sum(json(value)->>'id'), sum(json_extract(value, '$.' || 'id')) from t", "6|6"),
+        (
+            "select count(*), sum(value->>'amount' * 3 = 0.3) from (select value from t union all select value from u) where value->>'at' < '2026-01-01 00:30'",
+            "4|2",
+        ),
+        (
+            "select count(*) from (select value from t union all select value from j) where value->>'at' < '2026-01-01 00:30'",
+            "3",
+        ),
+        ("select count(*) from (select at from t intersect select at from j)", "1"),
+        ("select count(*) from (select at from t intersect select iif(n > 0, at || '', null) from j)", "1"),
+        ("select count(*) from (select at from t union all select s from j) where at like '2026%'", "2"),
+        ("select s from j where case when n is null then s else at end < '2026-01-01 08:00'", "a"),
+        (
+            "select count(*) from j where substr(at, 1, 19) || ' UTC' between '2026-01' and '2026-01-01 08:00'",
+            "1",
+        ),
+        (
+            "select count(*) from j where at >= '2026-01-01 10:00:00.000+01:00' and at < '2026-01-01 09:00:00.5'",
+            "1",
+        ),
+        ("select coalesce(at, zip) = '9' from t where id = 1", "0"),
+        (
+            "with p(a, b) as (values ('2026-01-01 08:00', '2026-01-01 10:00')) select s from j, p where at between a and b",
+            "b",
+        ),
+        (
+            "select count(*) from (select day from t intersect select '1970-01-01' || substr(at, 11) from j)",
+            "1",
+        ),
+        (
+            "select count(*) from (select at from t union all select iif(n > 0.1, '', at) from j) where at <> '' and at > '2025-01-01'",
+            "3",
+        ),
+        (
+            "select t.id from t left join j on j.s = 'a' and t.id > 1 where coalesce(t.at, '') = coalesce(j.at, '')",
+            "2",
+        ),
+        (
+            "select coalesce(at, 'none') a from t order by a",
+            "2026-01-01T00:00:00Z 2026-01-01T00:00:00.500Z none",
+        ),
+        ("select id from t where ifnull(at, 'none') in ('none', '2026-01-01 00:00')", "2 3"),
+        ("select count(*) from j where iif(n > 0.1, at, timestamp) > '2023-01-01'", "2"),
+        ("select id from t where coalesce(day, timestamp) > '2000-01-01'", "3"),
+        ("select id from t where coalesce(date(at), timestamp) < '2024-01-01'", "3"),
+        (
+            "select count(*) from (select day d from t union all select timestamp from t) where d > '2000-01-01'",
+            "3",
+        ),
+        ("select id from t where coalesce(at, '1900') < '2000-01-01'", "3"),
+        ("select s from j where at < '2026-01-01 08:00'", "a"),
+        ("select count(*), sum(n) from (select key, 1 n from j union all select id, 2 from t)", "5|8"),
+    ] {
+        assert_eq!(rows(&run(sql, topics()).await).join(" "), expected, "{sql}");
+    }
+}
+
+#[tokio::test]
 async fn what_has_no_meaning_is_refused() {
     for (sql, expected) in [
         ("select 1 from t where timestamp > 'yesterday'", "write it as '2026-01-31T12:00:00Z'"),
@@ -212,6 +227,7 @@ async fn what_has_no_meaning_is_refused() {
             "select 1 from j where case when s is null then null else n end > '2026-01-01'",
             "a number is compared with",
         ),
+        ("select cast(coalesce(at, 'none') as date) from t", "'none' is not a time"),
         ("select coalesce(at, id) from t", "either a time or a number"),
         ("select at from t except select n from j", "convert one with CAST"),
         ("select at from t except select id from t", "convert one with CAST"),
