@@ -70,10 +70,15 @@ pub fn unpack_time(bytes: &[u8]) -> Option<i128> {
     Some(i128::from_be_bytes(bytes.try_into().ok()?) ^ i128::MIN)
 }
 
-/// A text in the place of a time, such as the `'none'` of `coalesce(paid, 'none')`. Like text, it sorts before or after the times
-/// of this millennium.
+/// True for a text that stands for no time, such as a blank or the `'none'` of `coalesce(paid, 'none')`. A text with digits may be a
+/// time in an unknown format.
+pub fn is_placeholder(text: &str) -> bool {
+    !text.contains(|character: char| character.is_ascii_digit())
+}
+
+/// It sorts before or after all times, as it does among their texts.
 pub fn pack_placeholder(text: &str) -> Vec<u8> {
-    [&[if text < "2" { 0x01 } else { 0xfe }; PLACEHOLDER_PREFIX_BYTES], text.as_bytes()].concat()
+    [&[if text < "0" { 0x01 } else { 0xfe }; PLACEHOLDER_PREFIX_BYTES], text.as_bytes()].concat()
 }
 
 pub fn unpack_placeholder(bytes: &[u8]) -> Option<&str> {

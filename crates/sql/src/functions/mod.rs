@@ -32,7 +32,7 @@ const INFINITIES: [(&str, i128); 2] = [("-infinity", i128::MIN), ("infinity", i1
 type Scalar = fn(&Context<'_>) -> Result<Value>;
 
 /// Each is NULL if an argument is.
-const SCALARS: [(&str, i32, Scalar); 25] = [
+const SCALARS: [(&str, i32, Scalar); 24] = [
     ("regexp", 2, |call| {
         let pattern = call.get_or_create_aux(0, |pattern| regex::Regex::new(&text(pattern)))?;
         Ok(pattern.is_match(&text(call.get_raw(1))).into())
@@ -88,7 +88,6 @@ const SCALARS: [(&str, i32, Scalar); 25] = [
         let time = call.get_raw(0).as_str().map(sortable).unwrap_or_default();
         time.strip_suffix(" 00:00:00").map_or_else(|| call.get(0), |date| Ok(date.to_owned().into()))
     }),
-    ("klamm_placeholder", 1, |call| Ok(pack_placeholder(&text(call.get_raw(0))).into())),
     ("klamm_time", 3, time),
     ("klamm_try_time", 3, |call| time(call).or_else(|_| call.get(0))),
     ("klamm_iso", 3, |call| {
@@ -226,9 +225,9 @@ fn kind(call: &Context<'_>) -> Result<Kind> {
 /// Takes a text, a number or a packed time, the kind, and the nanoseconds of a tick; 0 if numbers have no known unit.
 fn time(call: &Context<'_>) -> Result<Value> {
     let (value, kind, tick) = (call.get_raw(0), kind(call)?, call.get::<i64>(2)?);
-    // Records without a schema often have a blank for a missing time.
-    let blank = (value == ValueRef::Text(b"")).then_some("");
-    if let Some(placeholder) = blank.or_else(|| unpack_placeholder(value.as_blob().ok()?)) {
+    let word =
+        value.as_str().ok().filter(|text| exact::is_placeholder(text) && parse_time(text, kind).is_none());
+    if let Some(placeholder) = word.or_else(|| unpack_placeholder(value.as_blob().ok()?)) {
         return Ok(pack_placeholder(placeholder).into());
     }
     let counted = || match value.as_i64() {

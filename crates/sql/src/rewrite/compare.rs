@@ -4,6 +4,7 @@ use super::term::is_time;
 use super::{Origin, Result, Rewriter, Term, Type, refuse};
 use crate::columns::is_json;
 use crate::database::quoted;
+use crate::functions::exact::is_placeholder;
 use crate::functions::{parse_number, parse_time};
 use klamm_schema::value::connect::Envelope;
 use klamm_schema::value::time::Kind;
@@ -49,14 +50,7 @@ impl<'a> Rewriter<'a, '_> {
             self.done.warnings.extend(unknown.map(warning));
         }
         self.question_envelope_keys(&Vec::from_iter(&*terms));
-        if let Some(kind) =
-            terms.iter().map(|term| term.kind).find(|kind| test == Test::Equality && kind.time().is_some())
-        {
-            let is_known = |text: &String| text.is_empty() || self.placeholders.contains(text);
-            for term in terms.iter_mut().filter(|term| term.literal.as_ref().is_some_and(is_known)) {
-                *term = term.wrap("klamm_placeholder(", ")", kind);
-            }
-        }
+        self.admit_placeholders(terms);
         if test == Test::Order {
             self.question_times(terms);
             if self.order_texts_as_times(terms) {
@@ -197,10 +191,34 @@ impl<'a> Rewriter<'a, '_> {
         applies
     }
 
+    /// Lets a time be compared with a placeholder that it can have. Warns of a comparison with texts that are no times.
+    fn admit_placeholders(&mut self, terms: &mut [Term<'a>]) {
+        let Some(time) = terms.iter().find_map(|term| term.kind.time()) else { return };
+        for term in terms {
+            let is_possible =
+                |text: &String| text.is_empty() || self.has_placeholders && is_placeholder(text);
+            if term.literal.as_ref().is_some_and(is_possible) {
+                *term = term.time(time.kind, None);
+            } else if self.may_be_time(term)
+                && self.sample_times(term, time.kind) == Some(false)
+                && let Some(origin) = &term.origin
+            {
+                let warning =
+                    format!("{} is compared with a time, but its first values are no times", term.sql);
+                self.done.warnings.insert((origin.topic, warning));
+            }
+        }
+    }
+
     /// True if there is a time among the first values of a term.
     pub(super) fn has_times(&self, term: &Term<'_>, kind: Kind) -> bool {
-        let has_time = format!("max(typeof(klamm_try_time(one, {}, 0)) = 'blob')", kind as u8);
-        self.sample(&term.wrap("nullif(", ", '')", term.kind), &has_time) == Some(true)
+        self.sample_times(term, kind) == Some(true)
+    }
+
+    fn sample_times(&self, term: &Term<'_>, kind: Kind) -> Option<bool> {
+        let is_time =
+            format!("typeof(klamm_try_time(one, {}, 0)) = 'blob' AND one GLOB '*[0-9]*'", kind as u8);
+        self.sample(&term.wrap("nullif(", ", '')", term.kind), &format!("max({is_time})"))
     }
 
     /// Warns if times are ordered against a text that looks like one, but is not.

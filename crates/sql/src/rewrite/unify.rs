@@ -50,24 +50,21 @@ impl<'a> Rewriter<'a, '_> {
             }
             return;
         }
-        let is_placeholder =
-            |term: &Term<'_>| term.kind == Type::Text && term.literal.is_some() && !is_time(term, time.kind);
+        let is_constant = |term: &Term<'_>| term.kind == Type::Text && term.literal.is_some();
         let mut others =
             terms.iter().filter(|term| term.kind != Type::Null && !is_time(term, time.kind)).peekable();
         let is_prose =
             |term: &Term<'_>| !are_compared && term.origin.is_some() && !self.has_times(term, time.kind);
         if unit.is_none() && others.peek().is_none()
-            || !others.all(|term| is_placeholder(term) || self.may_be_time(term) && !is_prose(term))
+            || !others.all(|term| is_constant(term) || self.may_be_time(term) && !is_prose(term))
         {
             return;
         }
+        self.has_placeholders = true;
         let kind = Type::Time { time, has_ticks: false };
         let to_time = if are_compared { "klamm_time(" } else { "klamm_try_time(" };
         for term in terms.iter_mut().filter(|term| term.kind != Type::Null) {
-            if is_placeholder(term) {
-                self.placeholders.extend(term.literal.clone());
-                *term = term.wrap("klamm_placeholder(", ")", kind);
-            } else if self.may_be_time(term) {
+            if self.may_be_time(term) {
                 *term = term.wrap(to_time, &format!(", {}, 0)", time.kind as u8), kind);
             } else if term.kind.time().is_none() {
                 *term = term.time(time.kind, None);

@@ -194,7 +194,10 @@ async fn types_survive_unions_and_alternatives() {
             "select count(*) from (select day d from t union all select timestamp from t) where d > '2000-01-01'",
             "3",
         ),
-        ("select id from t where coalesce(at, '1900') < '2000-01-01'", "3"),
+        (
+            "select count(*) from (select ifnull(at, 'none') a from t union all select iif(n > 0.1, 'none', at) from j) where a in ('none', 'x') and a > '' group by a",
+            "2",
+        ),
         ("select s from j where at < '2026-01-01 08:00'", "a"),
         ("select count(*), sum(n) from (select key, 1 n from j union all select id, 2 from t)", "5|8"),
     ] {
@@ -231,7 +234,8 @@ async fn what_has_no_meaning_is_refused() {
         ("select coalesce(at, id) from t", "either a time or a number"),
         ("select at from t except select n from j", "convert one with CAST"),
         ("select at from t except select id from t", "convert one with CAST"),
-        ("select at from t except select s from j", "'a' is not a time"),
+        ("select at from t except select s || 1 from j", "'a1' is not a time"),
+        ("select coalesce(at, '2022-02-30') from t", "'2022-02-30' is not a time"),
         ("select id from t union select id from j", "convert one with CAST"),
         ("select n from j intersect values ('0.1')", "convert one with CAST"),
         (
@@ -257,6 +261,8 @@ async fn what_has_no_meaning_is_refused() {
     }
     let table = run("select 1 from j where at > '2026-1-1 10:00'", topics()).await;
     assert!(table.inputs[0].warnings()[0].contains("compared as text"));
+    let table = run("select 1 from t, j where t.at < j.s", topics()).await;
+    assert!(table.inputs.iter().flat_map(|input| input.warnings()).any(|text| text.contains("no times")));
     let table = run("select value->>'$.payload.amuont' from t", topics()).await;
     assert!(table.inputs[0].warnings()[0].contains("no field 'amuont'"));
 }
