@@ -50,7 +50,7 @@ impl<'a> Rewriter<'a, '_> {
             self.done.warnings.extend(unknown.map(warning));
         }
         self.question_envelope_keys(&Vec::from_iter(&*terms));
-        self.admit_placeholders(terms);
+        self.admit_placeholders(terms, test);
         if test == Test::Order {
             self.question_times(terms);
             if self.order_texts_as_times(terms) {
@@ -192,11 +192,12 @@ impl<'a> Rewriter<'a, '_> {
     }
 
     /// Lets a time be compared with a placeholder that it can have. Warns of a comparison with texts that are no times.
-    fn admit_placeholders(&mut self, terms: &mut [Term<'a>]) {
+    fn admit_placeholders(&mut self, terms: &mut [Term<'a>], test: Test) {
         let Some(time) = terms.iter().find_map(|term| term.kind.time()) else { return };
+        let mut literals = terms.iter().filter_map(|term| term.literal.as_ref());
+        let has_alternative = test == Test::Equality && literals.any(|text| self.alternatives.contains(text));
         for term in terms {
-            let is_possible =
-                |text: &String| text.is_empty() || self.has_placeholders && is_placeholder(text);
+            let is_possible = |text: &String| text.is_empty() || has_alternative && is_placeholder(text);
             if term.literal.as_ref().is_some_and(is_possible) {
                 *term = term.time(time.kind, None);
             } else if self.may_be_time(term)

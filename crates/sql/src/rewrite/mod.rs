@@ -60,8 +60,8 @@ struct Rewriter<'a, 'd> {
     is_in_modifier: bool,
     /// Fields that have different types in values that were combined.
     conflicts: BTreeSet<String>,
-    /// True once texts were made alternatives to a time.
-    has_placeholders: bool,
+    /// The constants among the results of `CASE`, `coalesce` and the like so far.
+    alternatives: BTreeSet<String>,
     done: Rewritten<'a>,
 }
 
@@ -88,7 +88,7 @@ pub fn rewrite<'a>(database: &Connection, sql: &str, topics: &'a [Topic]) -> Res
         has_packed_window: false,
         is_in_modifier: false,
         conflicts: BTreeSet::new(),
-        has_placeholders: false,
+        alternatives: BTreeSet::new(),
         done: Rewritten::default(),
     };
     let query = rewriter.select(select)?;

@@ -25,6 +25,7 @@ impl<'a> Rewriter<'a, '_> {
 
     /// Converts the terms, and returns their type. If they are compared, one that is no time fails, as it would match nothing.
     pub(super) fn unify_arms(&mut self, terms: &mut [Term<'a>], are_compared: bool) -> Type<'a> {
+        self.alternatives.extend(terms.iter().filter_map(|term| term.literal.clone()));
         self.merge_shapes(terms);
         self.unify_times(terms, are_compared);
         unify_scalars(terms)
@@ -60,11 +61,10 @@ impl<'a> Rewriter<'a, '_> {
         {
             return;
         }
-        self.has_placeholders = true;
         let kind = Type::Time { time, has_ticks: false };
         let to_time = if are_compared { "klamm_time(" } else { "klamm_try_time(" };
         for term in terms.iter_mut().filter(|term| term.kind != Type::Null) {
-            if self.may_be_time(term) {
+            if self.may_be_time(term) || is_constant(term) {
                 *term = term.wrap(to_time, &format!(", {}, 0)", time.kind as u8), kind);
             } else if term.kind.time().is_none() {
                 *term = term.time(time.kind, None);

@@ -198,6 +198,7 @@ async fn types_survive_unions_and_alternatives() {
             "select count(*) from (select ifnull(at, 'none') a from t union all select iif(n > 0.1, 'none', at) from j) where a in ('none', 'x') and a > '' group by a",
             "2",
         ),
+        ("select coalesce(at, 'within 30 days') from t where id = 3", "within 30 days"),
         ("select s from j where at < '2026-01-01 08:00'", "a"),
         ("select count(*), sum(n) from (select key, 1 n from j union all select id, 2 from t)", "5|8"),
     ] {
@@ -235,7 +236,9 @@ async fn what_has_no_meaning_is_refused() {
         ("select at from t except select n from j", "convert one with CAST"),
         ("select at from t except select id from t", "convert one with CAST"),
         ("select at from t except select s || 1 from j", "'a1' is not a time"),
-        ("select coalesce(at, '2022-02-30') from t", "'2022-02-30' is not a time"),
+        ("select 1 from t where coalesce(at, '2022-02-30') > at", "'2022-02-30' is not a time"),
+        ("select coalesce(at, 'none') from t where at > 'now'", "compared with 'now'"),
+        ("select coalesce(at, 'none') from t where at = 'today'", "compared with 'today'"),
         ("select id from t union select id from j", "convert one with CAST"),
         ("select n from j intersect values ('0.1')", "convert one with CAST"),
         (
