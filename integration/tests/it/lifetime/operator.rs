@@ -173,7 +173,7 @@ impl Life {
             }
             Action::RollingRestart => {
                 note(event, "");
-                self.maybe_edit_files(cluster);
+                self.maybe_edit_files(cluster, true);
                 self.roll(cluster);
                 return Some(());
             }
@@ -292,10 +292,11 @@ impl Life {
     }
 
     /// Edits the files and options of all nodes, which then have to restart.
-    pub fn maybe_edit_files(&mut self, cluster: &mut Cluster) {
+    pub fn maybe_edit_files(&mut self, cluster: &mut Cluster, may_change_min_isr: bool) {
         if self.random.one_in(2) {
             // A dynamic value that differs from the files overrides them.
-            if self.replicas > 1 && self.min_isr() == self.min_isr_of_files && self.random.one_in(2) {
+            let follows_files = self.replicas > 1 && self.min_isr() == self.min_isr_of_files;
+            if follows_files && self.random.one_in(2) && may_change_min_isr {
                 self.min_isr_of_files = 3 - self.min_isr_of_files;
                 self.model.defaults.insert(MIN_ISR, self.min_isr_of_files.to_string());
             }

@@ -178,7 +178,8 @@ impl Life {
         }
         self.write_for(cluster, &faults, lasts_ms);
         if is_blackout && is_steady {
-            self.maybe_edit_files(cluster);
+            // A minimum of 1 clears the ELR, so the loss of the last leader's data would need an unclean election.
+            self.maybe_edit_files(cluster, trouble.loser.is_none());
         }
         let replaced = trouble.loser.filter(|_| trouble.is_replaced);
         for (index, (fault, id)) in faults.iter().enumerate().filter(|(_, (_, id))| replaced != Some(*id)) {
