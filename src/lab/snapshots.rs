@@ -52,7 +52,7 @@ impl VirtualCluster {
         let take = blocking(move || {
             // Pause writes on all nodes, so that the snapshot is a consistent cut across them.
             let paused: Vec<_> =
-                stores.iter().filter(|_| stores.len() > 1).map(|(_, store)| store.group_commit()).collect();
+                stores.iter().filter(|_| stores.len() > 1).map(|(_, store)| store.pause_writes()).collect();
             let taken = stores.iter().map(|(id, store)| {
                 Ok((*id, store.snapshot(&directory.join(id.to_string()), DATA_BYTES_MAX)?))
             });

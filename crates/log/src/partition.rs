@@ -14,7 +14,7 @@ use super::checkpoint::Checkpoints;
 use super::epochs::{EpochChanges, Epochs};
 use super::leadership::{Brokers, LeaderContext};
 use super::pause::Gate;
-use super::pending::{PendingAppend, closed};
+use super::pending::PendingAppend;
 use super::preserve::Preservation;
 use super::producers::{Producers, Verdict};
 use super::removal::{Permit, Removals};
@@ -739,19 +739,15 @@ impl Partition {
         leader_epoch: LeaderEpoch,
     ) -> Result<(), StorageError> {
         view_covers(&mut view, self.id, end);
-        let (sender, receiver) = std::sync::mpsc::sync_channel(1);
-        {
+        let wait = {
             // A follower may have to truncate records that the view contains.
             let inner = self.inner.lock();
             if inner.leader_epoch != leader_epoch || inner.role.leadership().is_none() {
                 return Err(StorageError::Write(format!("another broker leads {}", self.name)));
             }
-            self.shared.store.commit_then(view, Durability::Process, move |result| {
-                // The receiver is gone when nobody waits for the result.
-                let _ = sender.send(result);
-            });
-        }
-        receiver.recv().unwrap_or_else(|_| Err(closed()))
+            self.shared.store.start_blocking_commit(view, Durability::Process)
+        };
+        wait()
     }
 
     /// Returns the size of the log in bytes, counted in whole segments as Kafka does.

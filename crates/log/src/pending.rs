@@ -74,6 +74,6 @@ impl Future for PendingAppend {
     }
 }
 
-pub(crate) fn closed() -> StorageError {
+fn closed() -> StorageError {
     StorageError::Write("it is closed".to_owned())
 }

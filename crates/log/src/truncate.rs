@@ -401,13 +401,9 @@ impl Partition {
         }
         ops.put(&Key::PartitionState { partition: self.id() }, inner.state().encode());
         inner.wake();
-        let (sender, receiver) = std::sync::mpsc::sync_channel(1);
-        self.shared.store.commit_then(ops, Durability::Process, move |result| {
-            // The receiver is gone when nobody waits for the result.
-            let _ = sender.send(result);
-        });
+        let wait = self.shared.store.start_blocking_commit(ops, Durability::Process);
         drop(inner);
-        receiver.recv().unwrap_or_else(|_| Err(StorageError::Write("it is closed".to_owned())))?;
+        wait()?;
         let mut inner = self.inner.lock();
         inner.stored_end = inner.stored_end.max(end.min(inner.log_end));
         Ok(())

@@ -48,6 +48,7 @@ mod opening;
 mod ops;
 mod options;
 mod pacer;
+mod pause;
 mod quarantine;
 mod reclaim;
 mod reclaim_plan;
@@ -90,6 +91,7 @@ pub use klamm_config::meta_properties::MetaProperties;
 use klamm_config::meta_properties::StoreOptions;
 pub use memory::Memory;
 pub use ops::Ops;
+pub use pause::WritePause;
 use reclaim::Reclaimer;
 pub use recovery::Recovery;
 use recovery::{Recoverer, STALL_MS};
@@ -391,7 +393,7 @@ impl Store {
         then: impl FnOnce(Result<(), StorageError>) + Send + 'static,
     ) {
         self.shared.disk_space.count(ops.bytes);
-        self.shared.writer.push(ops, durability, Box::new(then));
+        self.shared.writer.push(ops, durability, false, Box::new(then));
     }
 
     /// Queues changes and blocks until they are stored. Only for rare changes, and never while holding a lock that a
@@ -400,16 +402,32 @@ impl Store {
     /// # Errors
     /// When they cannot be written.
     pub fn commit_blocking(&self, ops: Ops, durability: Durability) -> Result<(), StorageError> {
-        let (sender, receiver) = std::sync::mpsc::sync_channel(1);
-        self.commit_then(ops, durability, move |result| {
-            let _ = sender.send(result);
-        });
-        receiver.recv().unwrap_or_else(|_| Err(closed()))
+        self.start_blocking_commit(ops, durability)()
     }
 
-    /// Holds back all later commits until the group is written or dropped.
+    /// Queues changes, and returns a function that blocks until they are stored. They do not wait for an open
+    /// [`GroupCommit`], whose owner may need a lock that the caller holds.
+    pub fn start_blocking_commit(
+        &self,
+        ops: Ops,
+        durability: Durability,
+    ) -> impl FnOnce() -> Result<(), StorageError> + Send + use<> {
+        let (sender, receiver) = std::sync::mpsc::sync_channel(1);
+        // The receiver is gone when nobody waits for the result.
+        let then = Box::new(move |result| drop(sender.send(result)));
+        self.shared.disk_space.count(ops.bytes);
+        self.shared.writer.push(ops, durability, true, then);
+        move || receiver.recv().unwrap_or_else(|_| Err(closed()))
+    }
+
+    /// Holds back later commits until the group is written or dropped, or a thread blocks on one.
     pub fn group_commit(&self) -> GroupCommit {
         GroupCommit::begin(&self.shared)
+    }
+
+    /// Blocks until the write in progress is done. No other starts until the result is dropped.
+    pub fn pause_writes(&self) -> WritePause {
+        WritePause::begin(&self.shared)
     }
 
     /// Returns why writes for this purpose are refused now: the disk is nearly full, or a write has failed. Call this

@@ -52,6 +52,8 @@ type Completion = Box<dyn FnOnce(Result<(), StorageError>) + Send>;
 struct Commit {
     ops: Ops,
     durability: Durability,
+    /// A thread blocks until this is written, so no group commit may hold it back.
+    is_blocking: bool,
     then: Completion,
 }
 
@@ -65,6 +67,8 @@ struct Queue {
     pacer: Pacer,
     /// Number of group commits that hold back the queue.
     open_groups: usize,
+    /// Number of pauses, during which no round starts.
+    pauses: usize,
     /// Start of the round that is being written.
     writing_since: Option<Instant>,
     /// Size of the rounds since the writer thread last checked the flushes.
@@ -124,15 +128,15 @@ impl Writer {
         Ok(Self { shared, thread: Mutex::new(Some(thread)) })
     }
 
-    pub fn push(&self, ops: Ops, durability: Durability, then: Completion) {
+    pub fn push(&self, ops: Ops, durability: Durability, is_blocking: bool, then: Completion) {
         let mut queue = self.shared.queue.lock();
         if queue.stopping {
             // Drop the callback without calling it, because callers hold locks that it may take.
             return;
         }
         queue.bytes += ops.bytes;
-        queue.commits.push_back(Commit { ops, durability, then });
-        let is_held_back = queue.open_groups > 0;
+        queue.commits.push_back(Commit { ops, durability, is_blocking, then });
+        let is_held_back = queue.open_groups > 0 && !is_blocking;
         drop(queue);
         if !is_held_back {
             self.shared.work.notify_one();
@@ -164,6 +168,7 @@ impl Writer {
             return;
         }
         let is_small = may_write
+            && queue.pauses == 0
             && !queue.may_stall
             && queue.unpaced_bytes <= UNPACED_BYTES_MAX
             && queue.bytes <= GROUP_BYTES_MAX
@@ -174,11 +179,23 @@ impl Writer {
             return;
         }
         let queue = write_round(&self.shared, queue);
-        let has_more = queue.open_groups == 0 && !queue.commits.is_empty() || queue.stopping;
+        let is_due = |commit: &Commit| queue.open_groups == 0 || commit.is_blocking;
+        let has_more = queue.commits.iter().any(is_due) || queue.stopping;
         drop(queue);
         if has_more {
             self.shared.work.notify_one();
         }
+    }
+
+    /// Waits for the current round, and starts no other until [`Self::end_pause`].
+    pub(crate) fn begin_pause(&self) {
+        self.shared.queue.lock().pauses += 1;
+        self.wait_for_round();
+    }
+
+    pub(crate) fn end_pause(&self) {
+        self.shared.queue.lock().pauses -= 1;
+        self.shared.work.notify_one();
     }
 
     /// Takes room for records if the pacer admits them. After a failure it does, so that they get the error.
@@ -292,7 +309,7 @@ fn run(shared: &Shared) {
     let mut warned: Option<Instant> = None;
     let mut queue = shared.queue.lock();
     loop {
-        let is_free = queue.writing_since.is_none();
+        let is_free = queue.writing_since.is_none() && (queue.pauses == 0 || queue.stopping);
         let checks = if is_free && !queue.commits.is_empty() {
             queue = write_round(shared, queue);
             queue.may_stall || queue.unpaced_bytes > GROUP_BYTES_MAX || queue.pacer.is_flushing()

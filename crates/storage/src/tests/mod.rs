@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod corruption;
+mod held_back;
 mod power_loss;
 mod reads;
 mod space;
