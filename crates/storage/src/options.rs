@@ -31,7 +31,7 @@ pub(crate) const COMPACTION_BYTES_MAX: u64 = 32 << 20;
 const BLOCK_CACHE_BYTES: usize = 8 << 20;
 /// SST files are small, so many can await compaction before writes stall.
 const L0_FILES_BEFORE_COMPACTION: i32 = 8;
-const L0_FILES_BEFORE_SLOWDOWN: i32 = 400;
+pub(crate) const L0_FILES_BEFORE_SLOWDOWN: i32 = 400;
 const L0_FILES_BEFORE_STOP: i32 = 800;
 /// Startup replays the MANIFEST. RocksDB raises this limit for stores with many files.
 const MANIFEST_BYTES: usize = 1 << 20;

@@ -19,7 +19,7 @@ use super::commits::{Acknowledged, CommitFile, Tally};
 use super::opening::{self, Opened};
 use super::pacer::Memtables;
 use super::reclaim_plan::Table;
-use super::{Durability, Memory, Usage, internal_key};
+use super::{Durability, Memory, Usage, internal_key, options};
 use klamm_base::error::StorageError;
 
 pub(crate) type RawIterator<'a> = DBRawIterator<'a>;
@@ -31,6 +31,8 @@ const YIELD_STEP: Duration = Duration::from_millis(2);
 
 /// The first read after a range deletion sorts all that the memtable has, so this many are worth a flush.
 const RANGE_DELETIONS_MAX: u64 = 128;
+/// With more, compactions are far behind. Near RocksDB's limit for them, starting a flush blocks.
+const LEVEL_0_TABLES_MAX: usize = options::L0_FILES_BEFORE_SLOWDOWN as usize / 2;
 
 /// Open RocksDB database.
 pub struct Rocks {
@@ -372,6 +374,7 @@ impl Rocks {
     pub(crate) fn flush_range_deletions(&self) {
         if self.range_deletions.load(Ordering::Relaxed) < RANGE_DELETIONS_MAX
             || self.memtables().full > 0
+            || self.level_0_tables() > LEVEL_0_TABLES_MAX
             || self.is_write_stalled()
         {
             return;
@@ -414,10 +417,13 @@ impl Rocks {
     /// Waits until no flush and no compaction runs.
     #[cfg(any(test, feature = "test-util"))]
     pub fn wait_until_idle(&self) {
-        let running = ["rocksdb.num-running-flushes", "rocksdb.num-running-compactions"];
-        while running.iter().map(|name| self.number(name)).sum::<u64>() > 0
-            || self.number("rocksdb.mem-table-flush-pending") > 0
-        {
+        // In the order of a flush's states, so that none is missed between two reads.
+        let busy = [
+            "rocksdb.mem-table-flush-pending",
+            "rocksdb.num-running-flushes",
+            "rocksdb.num-running-compactions",
+        ];
+        while busy.iter().any(|name| self.number(name) > 0) {
             std::thread::yield_now();
         }
     }

@@ -275,10 +275,10 @@ async fn a_whole_extent_of_small_batches_is_found_in_its_file() {
     let world = World::new();
     let partition = world.partition();
     let small = BatchBuilder::new().record(NOW_MS, None, Some(&[b'r'; 1_000])).build();
-    let mut group = world.logs().group_commit();
+    let pause = world.logs().store().pause_writes();
     let pending: Vec<_> =
         (0..20).map(|_| partition.append(small.clone(), Origin::Client, Ops::new()).unwrap()).collect();
-    std::future::poll_fn(|task| group.poll_write(task)).await;
+    drop(pause);
     for append in pending {
         append.await.unwrap();
     }
