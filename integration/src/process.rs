@@ -118,7 +118,8 @@ impl Klamm {
         // Not port 0: another test could get that port while this broker is down for a restart.
         let [listen, admin] = [(); 2].map(|()| format!("127.0.0.1:{}", crate::ports::free_port()));
         let mut command = command(&data_dir, &listen, &admin, &arguments, &stderr);
-        let (child, ready) = launch(command.envs(environment.iter().cloned()), &stderr)?;
+        crate::faults::assert_injectable(command.envs(environment.iter().cloned()), &binary());
+        let (child, ready) = launch(&mut command, &stderr)?;
         Ok(Self {
             child,
             arguments,

@@ -87,6 +87,8 @@ pub(crate) fn signal(pid: u32, name: &str) {
 pub struct Setup {
     /// Path of klamm's release binary.
     pub klamm: PathBuf,
+    /// Dynamically linked binary for workloads that inject faults; `None` if `klamm` is one.
+    pub dynamic: Option<PathBuf>,
     /// Another binary of klamm, which takes the place of Apache Kafka.
     pub baseline: Option<PathBuf>,
     /// The folder `integration/peer`.

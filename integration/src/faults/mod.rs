@@ -4,7 +4,7 @@
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
 
@@ -75,6 +75,22 @@ static LIBRARY: LazyLock<Vec<u8>> = LazyLock::new(|| {
     assert!(compiled.status.success(), "cannot compile the fault injector, which needs Linux:\n{errors}");
     fs::read(library).expect("the compiled library")
 });
+
+/// Panics if `command` has the injector in its environment, and `program` is linked statically. Such a program ignores
+/// `LD_PRELOAD`, so it would pass every check without a fault.
+pub(crate) fn assert_injectable(command: &Command, program: &Path) {
+    if !command.get_envs().any(|(name, _)| name == "LD_PRELOAD") {
+        return;
+    }
+    let headers = Command::new("readelf").arg("--program-headers").arg(program).output();
+    let headers = headers.expect("the fault injector needs `readelf`, from binutils");
+    // `readelf` fails for a script, whose interpreter loads the library.
+    assert!(
+        !headers.status.success() || String::from_utf8_lossy(&headers.stdout).contains("INTERP"),
+        "cannot inject faults into {}, which is linked statically: use the binary of `make build`",
+        program.display()
+    );
+}
 
 impl Default for Faults {
     fn default() -> Self {
@@ -189,5 +205,30 @@ impl Faults {
     pub fn hits(&self) -> Vec<String> {
         let text = fs::read_to_string(self.path("control.hits")).unwrap_or_default();
         text.lines().map(ToOwned::to_owned).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::panic::catch_unwind;
+
+    use super::*;
+
+    #[test]
+    fn only_faults_for_a_static_program_are_refused() {
+        let directory = TempDir::new().expect("a temporary directory");
+        let (source, program) = (directory.path().join("static.c"), directory.path().join("static"));
+        fs::write(&source, "void _start(void) {}").expect("a file");
+        let compiled =
+            Command::new("cc").args(["-static", "-nostdlib", "-o"]).args([&program, &source]).status();
+        assert!(compiled.expect("a C compiler").success());
+        let is_accepted = |program: &Path, environment: &[(String, String)]| {
+            catch_unwind(|| assert_injectable(Command::new(program).envs(environment.to_vec()), program))
+                .is_ok()
+        };
+        let faults = Faults::new().environment();
+        assert!(!is_accepted(&program, &faults));
+        assert!(is_accepted(&program, &[]));
+        assert!(is_accepted(&std::env::current_exe().expect("this program"), &faults));
     }
 }

@@ -43,6 +43,9 @@ pub struct Options {
     /// klamm's release binary
     #[arg(long, env = BINARY, value_name = "FILE")]
     klamm: PathBuf,
+    /// Dynamically linked binary of klamm for slow-disk, whose limit is injected with `LD_PRELOAD` [default: --klamm]
+    #[arg(long, value_name = "FILE")]
+    dynamic: Option<PathBuf>,
     /// Compare with this other binary of klamm, instead of Apache Kafka
     #[arg(long, conflicts_with_all = ["klamm_only", "resume"], value_name = "FILE")]
     baseline: Option<PathBuf>,
@@ -167,8 +170,10 @@ pub fn compare(options: &Options, registry: &Registry) -> io::Result<String> {
     let selected = options.selected()?;
     fs::create_dir_all(&options.scratch)?;
     let baseline = options.baseline.as_deref().map(binary).transpose()?;
+    let dynamic = options.dynamic.as_deref().map(binary).transpose()?;
     let journal = options.journal()?;
     let setup = Setup {
+        dynamic,
         baseline,
         klamm: options.klamm.canonicalize()?,
         peer: options.root.join("integration/peer").canonicalize()?,

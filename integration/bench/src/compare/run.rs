@@ -214,7 +214,7 @@ impl Runner {
                 life::on_new_broker(&runner.setup, life, runner.scale, kind)
             }),
             Work::SlowDisk { flush_bytes_s, seconds } => self.rounds(&mut outcome, |runner, _, _| {
-                slow_disk::measure(flush_bytes_s, seconds * runner.scale.long, &runner.setup.registry)
+                slow_disk::measure(flush_bytes_s, seconds * runner.scale.long, &runner.setup)
             }),
             Work::Cluster { nodes } => self.rounds(&mut outcome, |runner, _, _| {
                 settle(&runner.setup.scratch, settled_bytes)?;

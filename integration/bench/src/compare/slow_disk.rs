@@ -12,7 +12,7 @@ use integration::faults::Faults;
 use super::figure::{Figure, Sample};
 use crate::load::produce::{self, Produce};
 use crate::load::{Limit, ended};
-use crate::server::Registry;
+use crate::server::Setup;
 use crate::stats::Latencies;
 use crate::topic::Topic;
 
@@ -22,16 +22,17 @@ const GROUP: &str = "readers";
 const COMMIT_PAUSE: Duration = Duration::from_millis(100);
 const CREATE_PAUSE: Duration = Duration::from_secs(1);
 
-pub(super) fn measure(flush_bytes_s: i64, seconds: f64, registry: &Registry) -> io::Result<Sample> {
+pub(super) fn measure(flush_bytes_s: i64, seconds: f64, setup: &Setup) -> io::Result<Sample> {
     // `Cluster` panics if a node fails.
-    thread::scope(|scope| ended(scope.spawn(|| live(flush_bytes_s, seconds, registry)).join()))
+    thread::scope(|scope| ended(scope.spawn(|| live(flush_bytes_s, seconds, setup)).join()))
 }
 
-fn live(flush_bytes_s: i64, seconds: f64, registry: &Registry) -> io::Result<Sample> {
+fn live(flush_bytes_s: i64, seconds: f64, setup: &Setup) -> io::Result<Sample> {
     let faults = Faults::new();
     let environment = faults.with_flush_rate(flush_bytes_s);
     let mut cluster = Cluster::prepare(Layout { environment, ..Layout::three(Kind::Klamm, Voters::Fixed) });
-    registry.directory(cluster.scratch());
+    setup.registry.directory(cluster.scratch());
+    cluster.nodes.iter_mut().for_each(|node| node.binary.clone_from(&setup.dynamic));
     cluster.launch_all(3);
     let (routes, bootstrap) = (cluster.routes(), cluster.node(1).address());
     let topic = Topic::create(&bootstrap, TOPIC, 6, &[])?;

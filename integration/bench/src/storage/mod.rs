@@ -254,6 +254,7 @@ fn full_disk(setup: &Setup, batch_kb: u16) -> io::Result<Resumed> {
 pub fn storage(options: &StorageOptions, registry: &Registry) -> io::Result<String> {
     fs::create_dir_all(&options.scratch)?;
     let setup = Setup {
+        dynamic: None,
         baseline: None,
         klamm: options.klamm.canonicalize().map_err(|error| {
             io::Error::new(error.kind(), format!("no binary {}: {error}", options.klamm.display()))
