@@ -248,7 +248,7 @@ frameworks: setup-test test-build ## Test frameworks (Kafka Streams, Kafka Conne
 BENCH_PARTIAL := $(ONLY)$(QUICK)$(NO_PEERS)$(KLAMM_BIN)$(BASELINE)
 BENCH_DIR := $(TARGET_DIR)/bench$(if $(BENCH_PARTIAL),/partial)
 # The workload slow-disk injects its limit with LD_PRELOAD, which the static binary ignores.
-BENCH_DYNAMIC := $(if $(KLAMM_BIN),,$(if $(ONLY),$(findstring slow,$(ONLY)),$(if $(QUICK),,yes)))
+BENCH_DYNAMIC = $(if $(KLAMM_BIN),,$(if $(ONLY),$(filter $(addsuffix %,$(shell echo $(ONLY) | tr , " ")),slow-disk),$(if $(QUICK),,yes)))
 .PHONY: bench
 bench: $(if $(KLAMM_BIN),,dist/klamm) $(if $(BENCH_DYNAMIC),build) $(if $(NO_PEERS),,setup-bench) ## Compare klamm with Apache Kafka; writes docs/benchmarks/benchmarks.md. QUICK=1, ONLY=produce-12,start, RESUME=1, BASELINE=FILE
 	ulimit -n "$$(ulimit -Hn)"; cargo run --profile dist --locked -p bench --example bench -- compare --klamm $(or $(KLAMM_BIN),dist/klamm) \

@@ -267,7 +267,9 @@ impl Node {
         }
         let (words, errors) = self.output(output);
         command.envs(self.environment.iter().cloned());
-        assert_injectable(&command, &program);
+        if self.kind == Kind::Klamm {
+            assert_injectable(&command, &program);
+        }
         command.stdin(Stdio::null()).stdout(words).stderr(errors);
         self.child = Some(command.spawn().expect("cannot start the node"));
     }

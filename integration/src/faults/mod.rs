@@ -84,10 +84,10 @@ pub(crate) fn assert_injectable(command: &Command, program: &Path) {
     }
     let headers = Command::new("readelf").arg("--program-headers").arg(program).output();
     let headers = headers.expect("the fault injector needs `readelf`, from binutils");
-    // `readelf` fails for a script, whose interpreter loads the library.
+    // This refuses a script, too: it may start a static binary.
     assert!(
-        !headers.status.success() || String::from_utf8_lossy(&headers.stdout).contains("INTERP"),
-        "cannot inject faults into {}, which is linked statically: use the binary of `make build`",
+        String::from_utf8_lossy(&headers.stdout).contains("INTERP"),
+        "cannot inject faults into {}, which is not a dynamically linked binary: use the binary of `make build`",
         program.display()
     );
 }
@@ -209,13 +209,14 @@ impl Faults {
 }
 
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use std::panic::catch_unwind;
 
     use super::*;
 
     #[test]
-    fn only_faults_for_a_static_program_are_refused() {
+    fn faults_need_a_dynamically_linked_binary() {
         let directory = TempDir::new().expect("a temporary directory");
         let (source, program) = (directory.path().join("static.c"), directory.path().join("static"));
         fs::write(&source, "void _start(void) {}").expect("a file");
@@ -228,6 +229,7 @@ mod tests {
         };
         let faults = Faults::new().environment();
         assert!(!is_accepted(&program, &faults));
+        assert!(!is_accepted(&source, &faults), "a text file, as a wrapper script is");
         assert!(is_accepted(&program, &[]));
         assert!(is_accepted(&std::env::current_exe().expect("this program"), &faults));
     }

@@ -626,7 +626,7 @@ workloads! {
     "kill-10000" Life whole "restart after kill -9 with 10,000 partitions and 5 GB (to Metadata, to the first record)"
         Work::Life(Life::Kill { partitions: 10_000, megabytes: 5_000 }),
         [own(Figure::SpawnToRecord, 1_000.0)];
-    "slow-disk" SlowDisk whole "flushes limited to 10 MB/s per node, 4 unthrottled producers with acks=1 for 5 minutes, 10 commits and a new topic per second; the binary of `make build`"
+    "slow-disk" SlowDisk whole "flushes limited to 10 MB/s per node, 4 unthrottled producers with acks=1 for 5 minutes, 10 commits and a new topic per second; a dynamically linked binary, by default that of `make build`"
         Work::SlowDisk { flush_bytes_s: 10_000_000, seconds: 300.0 },
         [own(Figure::Elections, 0.0), own(Figure::CommitP99, 1_000.0), own(Figure::CreateP99, 1_000.0)];
     "cluster-100" Cluster whole "100 nodes, 3 of them controllers: start, idle, 50 topics with 3 replicas, rolling restart of 10"
