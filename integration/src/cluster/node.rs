@@ -246,30 +246,27 @@ impl Node {
     pub(super) fn launch(&mut self, output: Output) {
         assert!(self.child.is_none(), "node {} is already running", self.id);
         self.reader = None;
-        let program = match self.kind {
-            Kind::Klamm => self.binary.clone().unwrap_or_else(binary),
-            Kind::Kafka => peer().join("node"),
-        };
-        let mut command = command_in(self.namespace.as_ref(), &program);
-        match self.kind {
+        let faults = self.faults.iter().flat_map(Faults::environment);
+        let environment =
+            faults.chain(self.environment.iter().map(|(name, value)| ((*name).to_owned(), value.clone())));
+        let mut command = match self.kind {
             Kind::Klamm => {
+                let program = self.binary.clone().unwrap_or_else(binary);
+                let mut command = command_in(self.namespace.as_ref(), &program);
                 command.arg("--config").arg(self.properties());
                 command.args(["--admin-listen", &format!("{}:{}", self.host, self.admin_port)]);
                 command.args(self.join.iter().flat_map(|address| ["--join", address])).args(&self.options);
+                assert_injectable(command.envs(environment), &program);
+                command
             }
             Kind::Kafka => {
+                let mut command = command_in(self.namespace.as_ref(), &peer().join("node"));
                 command.arg(self.properties()).env("KAFKA_HEAP_OPTS", "-Xmx400M -Xms200M");
-                command.envs(self.release.map(|release| ("KAFKA_VERSION", release)));
+                command.envs(self.release.map(|release| ("KAFKA_VERSION", release))).envs(environment);
+                command
             }
-        }
-        if let Some(faults) = &self.faults {
-            command.envs(faults.environment());
-        }
+        };
         let (words, errors) = self.output(output);
-        command.envs(self.environment.iter().cloned());
-        if self.kind == Kind::Klamm {
-            assert_injectable(&command, &program);
-        }
         command.stdin(Stdio::null()).stdout(words).stderr(errors);
         self.child = Some(command.spawn().expect("cannot start the node"));
     }

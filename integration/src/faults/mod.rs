@@ -76,9 +76,11 @@ static LIBRARY: LazyLock<Vec<u8>> = LazyLock::new(|| {
     fs::read(library).expect("the compiled library")
 });
 
-/// Panics if `command` has the injector in its environment, and `program` is linked statically. Such a program ignores
-/// `LD_PRELOAD`, so it would pass every check without a fault.
-pub(crate) fn assert_injectable(command: &Command, program: &Path) {
+/// Checks that the faults in the environment of `command` reach `program`.
+///
+/// # Panics
+/// If it is linked statically. Such a program ignores `LD_PRELOAD`, so it would pass every check without a fault.
+pub fn assert_injectable(command: &Command, program: &Path) {
     if !command.get_envs().any(|(name, _)| name == "LD_PRELOAD") {
         return;
     }

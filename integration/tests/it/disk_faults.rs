@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use integration::chance::variable;
 use integration::cluster::client::Routes;
-use integration::faults::{Errno, Fault, Faults};
+use integration::faults::{Errno, Fault, Faults, assert_injectable};
 use integration::http;
 use integration::journal::Journal;
 use integration::load::Shape;
@@ -194,14 +194,10 @@ fn opens(directory: &Path, when: &str) {
 
 /// Formats a directory. Returns whether that succeeded.
 fn format(directory: &Path, environment: Vec<(String, String)>) -> bool {
-    let status = Command::new(binary())
-        .arg("--data-dir")
-        .arg(directory)
-        .args(["format", "--standalone", "--ignore-formatted"])
-        .envs(environment)
-        .stdout(Stdio::null())
-        .status();
-    status.expect("the klamm binary can be started").success()
+    let mut command = Command::new(binary());
+    command.arg("--data-dir").arg(directory).args(["format", "--standalone", "--ignore-formatted"]);
+    assert_injectable(command.envs(environment), &binary());
+    command.stdout(Stdio::null()).status().expect("the klamm binary can be started").success()
 }
 
 /// `klamm format` is killed at each call that creates or changes a file.
