@@ -245,16 +245,17 @@ frameworks: setup-test test-build ## Test frameworks (Kafka Streams, Kafka Conne
 	$(LONG_RUNNER) 'it::frameworks_*'
 
 # Partial runs, and those of another binary, replace neither the committed report nor the rounds of a full run.
-BENCH_PARTIAL := $(ONLY)$(QUICK)$(NO_PEERS)$(KLAMM_BIN)$(BASELINE)
+BENCH_PARTIAL := $(ONLY)$(QUICK)$(NO_PEERS)$(KLAMM_BIN)$(DYNAMIC_BIN)$(BASELINE)
 BENCH_DIR := $(TARGET_DIR)/bench$(if $(BENCH_PARTIAL),/partial)
 # The workload slow-disk injects its limit with LD_PRELOAD, which the static binary ignores.
-BENCH_DYNAMIC = $(if $(KLAMM_BIN),,$(if $(ONLY),$(filter $(addsuffix %,$(shell echo $(ONLY) | tr , " ")),slow-disk),$(if $(QUICK),,yes)))
+BENCH_BUILDS_DYNAMIC = $(if $(KLAMM_BIN)$(DYNAMIC_BIN),,$(if $(ONLY),$(filter $(addsuffix %,$(shell echo $(ONLY) | tr , " ")),slow-disk),$(if $(QUICK),,yes)))
+BENCH_DYNAMIC = $(if $(BENCH_BUILDS_DYNAMIC),$(TARGET_DIR)/release/klamm,$(DYNAMIC_BIN))
 .PHONY: bench
-bench: $(if $(KLAMM_BIN),,dist/klamm) $(if $(BENCH_DYNAMIC),build) $(if $(NO_PEERS),,setup-bench) ## Compare klamm with Apache Kafka; writes docs/benchmarks/benchmarks.md. QUICK=1, ONLY=produce-12,start, RESUME=1, BASELINE=FILE
+bench: $(if $(KLAMM_BIN),,dist/klamm) $(if $(BENCH_BUILDS_DYNAMIC),build) $(if $(NO_PEERS),,setup-bench) ## Compare klamm with Apache Kafka; writes docs/benchmarks/benchmarks.md. QUICK=1, ONLY=produce-12,start, RESUME=1, BASELINE=FILE
 	ulimit -n "$$(ulimit -Hn)"; cargo run --profile dist --locked -p bench --example bench -- compare --klamm $(or $(KLAMM_BIN),dist/klamm) \
 	  --scratch $(BENCH_DIR) --report $(if $(BENCH_PARTIAL),$(BENCH_DIR),docs/benchmarks)/benchmarks.md $(if $(QUICK),--quick) $(if $(FULL),--full) \
 	  $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(REPEATS),--repeats $(REPEATS)) $(if $(RESUME),--resume) \
-	  $(if $(NO_PEERS),--klamm-only) $(if $(BASELINE),--baseline $(BASELINE)) $(if $(BENCH_DYNAMIC),--dynamic $(TARGET_DIR)/release/klamm)
+	  $(if $(NO_PEERS),--klamm-only) $(if $(BASELINE),--baseline $(BASELINE)) $(if $(BENCH_DYNAMIC),--dynamic $(BENCH_DYNAMIC))
 
 .PHONY: bench-recovery
 bench-recovery: dist/klamm setup-bench ## Measure how long clusters of klamm and of Apache Kafka take to recover; writes docs/benchmarks/failover.md

@@ -90,6 +90,11 @@ fn binary(path: &Path) -> io::Result<PathBuf> {
         .map_err(|error| io::Error::new(error.kind(), format!("no binary {}: {error}", path.display())))
 }
 
+fn fingerprint(binary: &Path) -> io::Result<String> {
+    let bytes = fs::read(binary)?;
+    Ok(format!("{} bytes with CRC32C {:08x}", bytes.len(), crc32c::crc32c(&bytes)))
+}
+
 impl Options {
     /// Starts this program anew if the environment names another binary or disk than the options, so that all parts
     /// measure the same.
@@ -122,7 +127,6 @@ impl Options {
     }
 
     fn journal(&self) -> io::Result<Journal> {
-        let binary = fs::read(&self.klamm)?;
         let flags = [
             (self.quick, " --quick"),
             (self.full, " --full"),
@@ -130,8 +134,10 @@ impl Options {
             (self.baseline.is_some(), " --baseline"),
         ];
         let flags: String = flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| *flag).collect();
-        let identity =
-            format!("klamm of {} bytes with CRC32C {:08x}{flags}", binary.len(), crc32c::crc32c(&binary));
+        let mut identity = format!("klamm of {}{flags}", fingerprint(&self.klamm)?);
+        if let Some(dynamic) = &self.dynamic {
+            identity = format!("{identity} --dynamic of {}", fingerprint(dynamic)?);
+        }
         let path = self.scratch.join("rounds.tsv");
         if self.resume { Journal::resume(&path, &identity) } else { Journal::create(&path, &identity) }
     }
@@ -209,4 +215,39 @@ pub fn compare(options: &Options, registry: &Registry) -> io::Result<String> {
     }
     report.write(&options.report, &options.scratch)?;
     Ok(report.text() + &report.figures())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Arguments {
+        #[command(flatten)]
+        options: Options,
+    }
+
+    #[test]
+    fn a_run_is_not_resumed_after_either_binary_changed() {
+        let directory = std::env::temp_dir().join(format!("resume-{}", uuid::Uuid::new_v4().simple()));
+        fs::create_dir(&directory).expect("a directory");
+        let path = |name: &str| directory.join(name).display().to_string();
+        let (klamm, dynamic, scratch) = (path("klamm"), path("dynamic"), path(""));
+        let words =
+            ["bench", "--klamm", &klamm, "--dynamic", &dynamic, "--scratch", &scratch, "--report", "-"];
+        let first = Arguments::parse_from(words).options;
+        let resumed = Options { resume: true, ..Arguments::parse_from(words).options };
+        for changed in [&klamm, &dynamic] {
+            for binary in [&klamm, &dynamic] {
+                fs::write(binary, "old").expect("a file");
+            }
+            first.journal().expect("a new run");
+            assert!(resumed.journal().is_ok());
+            fs::write(changed, "new").expect("a file");
+            assert!(resumed.journal().is_err(), "{changed} changed");
+        }
+        fs::remove_dir_all(directory).expect("its removal");
+    }
 }
