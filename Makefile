@@ -20,7 +20,7 @@ KILLS ?= 2000
 # Duration of torture.
 MINUTES ?= 10
 # Scope of `make bench`: QUICK=1, FULL=1, ONLY=names or prefixes of workloads, ROUNDS=3, REPEATS=4, RESUME=1, NO_PEERS=1.
-# BASELINE=FILE compares with that binary of klamm instead of Apache Kafka.
+# BASELINE=FILE compares with that binary of klamm instead of Apache Kafka. DYNAMIC_BIN=FILE is the binary for slow-disk.
 QUICK ?=
 FULL ?=
 ONLY ?=
@@ -29,6 +29,7 @@ REPEATS ?=
 RESUME ?=
 NO_PEERS ?=
 BASELINE ?=
+DYNAMIC_BIN ?=
 # Target and arguments of libFuzzer: make fuzz FUZZ=security FUZZ_ARGS="-max_total_time=600"
 FUZZ ?= requests
 FUZZ_ARGS ?=

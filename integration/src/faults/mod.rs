@@ -76,19 +76,25 @@ static LIBRARY: LazyLock<Vec<u8>> = LazyLock::new(|| {
     fs::read(library).expect("the compiled library")
 });
 
-/// Checks that the faults in the environment of `command` reach `program`.
+/// True for a dynamically linked binary. A static one ignores `LD_PRELOAD`, so it would pass every check without a
+/// fault, and a script may start a static one.
 ///
 /// # Panics
-/// If it is linked statically. Such a program ignores `LD_PRELOAD`, so it would pass every check without a fault.
-pub fn assert_injectable(command: &Command, program: &Path) {
-    if !command.get_envs().any(|(name, _)| name == "LD_PRELOAD") {
-        return;
-    }
+/// Without `readelf`.
+#[must_use]
+pub fn is_injectable(program: &Path) -> bool {
     let headers = Command::new("readelf").arg("--program-headers").arg(program).output();
     let headers = headers.expect("the fault injector needs `readelf`, from binutils");
-    // This refuses a script, too: it may start a static binary.
+    String::from_utf8_lossy(&headers.stdout).contains("INTERP")
+}
+
+/// Checks that the faults in the environment of `command`, if any, reach `program`.
+///
+/// # Panics
+/// If they do not.
+pub fn assert_injectable(command: &Command, program: &Path) {
     assert!(
-        String::from_utf8_lossy(&headers.stdout).contains("INTERP"),
+        !command.get_envs().any(|(name, _)| name == "LD_PRELOAD") || is_injectable(program),
         "cannot inject faults into {}, which is not a dynamically linked binary: use the binary of `make build`",
         program.display()
     );

@@ -74,6 +74,15 @@ impl Journal {
         self.save()
     }
 
+    /// Records the binary of a workload that has its own, and drops the rounds of any other.
+    pub(super) fn tie(&mut self, workload: &str, binary: &str) -> io::Result<()> {
+        let fact = format!("binary of {workload}");
+        if self.fact(&fact) != Some(binary) {
+            self.rounds.retain(|(name, _), _| name != workload);
+        }
+        self.set(&fact, binary)
+    }
+
     pub(super) fn round(&self, workload: &str, number: usize) -> Option<&Round> {
         self.rounds.get(&(workload.to_owned(), number))
     }

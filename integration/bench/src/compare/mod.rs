@@ -134,12 +134,15 @@ impl Options {
             (self.baseline.is_some(), " --baseline"),
         ];
         let flags: String = flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| *flag).collect();
-        let mut identity = format!("klamm of {}{flags}", fingerprint(&self.klamm)?);
-        if let Some(dynamic) = &self.dynamic {
-            identity = format!("{identity} --dynamic of {}", fingerprint(dynamic)?);
-        }
+        let identity = format!("klamm of {}{flags}", fingerprint(&self.klamm)?);
         let path = self.scratch.join("rounds.tsv");
-        if self.resume { Journal::resume(&path, &identity) } else { Journal::create(&path, &identity) }
+        let mut journal =
+            if self.resume { Journal::resume(&path, &identity) } else { Journal::create(&path, &identity) }?;
+        // Not part of the identity: every commit changes the binary of `make build`, and only one workload runs it.
+        if let Some(dynamic) = &self.dynamic {
+            journal.tie(slow_disk::NAME, &fingerprint(dynamic)?)?;
+        }
+        Ok(journal)
     }
 
     fn run(&self) -> Run {
@@ -152,19 +155,21 @@ impl Options {
 
     fn selected(&self) -> io::Result<Vec<&'static Workload>> {
         let is_whole_name = |name: &String| WORKLOADS.iter().any(|workload| workload.name == name.as_str());
+        let selects = |name: &String, workload: &Workload| {
+            workload.name == name.as_str()
+                || !name.is_empty() && !is_whole_name(name) && workload.name.starts_with(name.as_str())
+        };
+        if let Some(name) =
+            self.only.iter().find(|name| !WORKLOADS.iter().any(|workload| selects(name, workload)))
+        {
+            let names: Vec<_> = WORKLOADS.iter().map(|workload| workload.name).collect();
+            return Err(io::Error::other(format!("no workload {name:?}; there are: {}", names.join(" "))));
+        }
         let wanted = |workload: &&Workload| match &self.only[..] {
             [] => workload.run <= self.run(),
-            only => only.iter().any(|name| {
-                workload.name == name.as_str()
-                    || !is_whole_name(name) && workload.name.starts_with(name.as_str())
-            }),
+            only => only.iter().any(|name| selects(name, workload)),
         };
-        let selected: Vec<_> = WORKLOADS.iter().filter(wanted).collect();
-        if selected.is_empty() {
-            let names: Vec<_> = WORKLOADS.iter().map(|workload| workload.name).collect();
-            return Err(io::Error::other(format!("no such workload; there are: {}", names.join(" "))));
-        }
-        Ok(selected)
+        Ok(WORKLOADS.iter().filter(wanted).collect())
     }
 }
 
@@ -229,25 +234,45 @@ mod tests {
         options: Options,
     }
 
+    fn options(words: &[&str]) -> Options {
+        Arguments::parse_from(["bench", "--report", "-"].iter().chain(words)).options
+    }
+
     #[test]
-    fn a_run_is_not_resumed_after_either_binary_changed() {
+    fn every_name_must_select_a_workload() {
+        let count =
+            |only| options(&["--klamm", "-", "--only", only]).selected().map(|selected| selected.len());
+        assert_eq!(count("start,slow").expect("a name and a prefix"), 2);
+        for (only, unknown) in [("start,typo", "\"typo\""), ("start,", "\"\"")] {
+            let error = count(only).expect_err(only).to_string();
+            assert!(error.starts_with(&format!("no workload {unknown}")), "{error}");
+        }
+    }
+
+    #[test]
+    fn another_dynamic_binary_repeats_only_its_workload() {
         let directory = std::env::temp_dir().join(format!("resume-{}", uuid::Uuid::new_v4().simple()));
         fs::create_dir(&directory).expect("a directory");
         let path = |name: &str| directory.join(name).display().to_string();
         let (klamm, dynamic, scratch) = (path("klamm"), path("dynamic"), path(""));
-        let words =
-            ["bench", "--klamm", &klamm, "--dynamic", &dynamic, "--scratch", &scratch, "--report", "-"];
-        let first = Arguments::parse_from(words).options;
-        let resumed = Options { resume: true, ..Arguments::parse_from(words).options };
-        for changed in [&klamm, &dynamic] {
-            for binary in [&klamm, &dynamic] {
-                fs::write(binary, "old").expect("a file");
-            }
-            first.journal().expect("a new run");
-            assert!(resumed.journal().is_ok());
-            fs::write(changed, "new").expect("a file");
-            assert!(resumed.journal().is_err(), "{changed} changed");
+        let words = ["--klamm", &klamm, "--dynamic", &dynamic, "--scratch", &scratch];
+        for binary in [&klamm, &dynamic] {
+            fs::write(binary, "old").expect("a file");
         }
+        let mut journal = options(&words).journal().expect("a new run");
+        let workloads = ["start", "slow-disk"];
+        for workload in workloads {
+            let round = [Some([(figure::Figure::MbPerS, 1.0)].into()), None, None];
+            journal.add(workload, 0, &round).expect("a round");
+        }
+        let resumed = Options { resume: true, ..options(&words) };
+        let kept =
+            || resumed.journal().map(|journal| workloads.map(|name| journal.round(name, 0).is_some())).ok();
+        assert_eq!(kept(), Some([true, true]));
+        fs::write(&dynamic, "new").expect("a file");
+        assert_eq!(kept(), Some([true, false]));
+        fs::write(&klamm, "new").expect("a file");
+        assert_eq!(kept(), None);
         fs::remove_dir_all(directory).expect("its removal");
     }
 }

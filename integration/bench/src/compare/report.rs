@@ -57,6 +57,8 @@ impl Circumstances {
             if said("git", &["-C", &root, "status", "--porcelain"]).is_empty() { "" } else { " (dirty)" };
         let cores = std::thread::available_parallelism().map_or(0, usize::from);
         let disk = said("sh", &["-c", &format!("df --output=fstype,source '{scratch}' | tail -1")]);
+        let version = |binary: &Path| said(&binary.to_string_lossy(), &["--version"]);
+        let dynamic = setup.dynamic.as_deref().map(|binary| format!("; `slow-disk`: {}", version(binary)));
         Self {
             lines: vec![
                 ("date", said("date", &["-u", "+%F %H:%M UTC"])),
@@ -75,8 +77,8 @@ impl Circumstances {
                 (
                     "klamm",
                     format!(
-                        "{}, commit {commit}{changed}",
-                        said(&setup.klamm.to_string_lossy(), &["--version"])
+                        "{}, commit {commit}{changed}{}",
+                        version(&setup.klamm), dynamic.unwrap_or_default()
                     ),
                 ),
                 (

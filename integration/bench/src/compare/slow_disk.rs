@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use integration::cluster::client::{Routes, commit};
 use integration::cluster::{Cluster, Kind, Layout, Voters};
-use integration::faults::Faults;
+use integration::faults::{Faults, is_injectable};
 
 use super::figure::{Figure, Sample};
 use crate::load::produce::{self, Produce};
@@ -16,6 +16,7 @@ use crate::server::Setup;
 use crate::stats::Latencies;
 use crate::topic::Topic;
 
+pub(super) const NAME: &str = "slow-disk";
 const TOPIC: &str = "bulk";
 const GROUP: &str = "readers";
 /// Pauses between offset commits, and between new topics.
@@ -23,6 +24,13 @@ const COMMIT_PAUSE: Duration = Duration::from_millis(100);
 const CREATE_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) fn measure(flush_bytes_s: i64, seconds: f64, setup: &Setup) -> io::Result<Sample> {
+    let binary = setup.dynamic.as_ref().unwrap_or(&setup.klamm);
+    if !is_injectable(binary) {
+        let binary = binary.display();
+        return Err(io::Error::other(format!(
+            "{binary} is not a dynamically linked binary: name one with DYNAMIC_BIN or --dynamic"
+        )));
+    }
     // `Cluster` panics if a node fails.
     thread::scope(|scope| ended(scope.spawn(|| live(flush_bytes_s, seconds, setup)).join()))
 }
