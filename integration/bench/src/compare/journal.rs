@@ -74,7 +74,7 @@ impl Journal {
         self.save()
     }
 
-    /// Records the binary of a workload that has its own, and drops the rounds of any other.
+    /// Records the binary of a workload that has its own, and drops its rounds that ran another binary.
     pub(super) fn tie(&mut self, workload: &str, binary: &str) -> io::Result<()> {
         let fact = format!("binary of {workload}");
         if self.fact(&fact) != Some(binary) {

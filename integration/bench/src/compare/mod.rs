@@ -30,7 +30,7 @@ use floor::Floors;
 use journal::Journal;
 use report::{Circumstances, Report};
 use run::{DISK_SPEED, DROPPED_BY, Runner, Scale, check_open_files};
-use workloads::{Run, WORKLOADS, Workload};
+use workloads::{Run, WORKLOADS, Work, Workload};
 
 /// Environment variable with the path of klamm's binary. [`integration`] starts the nodes of clusters from there.
 const BINARY: &str = "KLAMM_BIN";
@@ -139,8 +139,9 @@ impl Options {
         let mut journal =
             if self.resume { Journal::resume(&path, &identity) } else { Journal::create(&path, &identity) }?;
         // Not part of the identity: every commit changes the binary of `make build`, and only one workload runs it.
-        if let Some(dynamic) = &self.dynamic {
-            journal.tie(slow_disk::NAME, &fingerprint(dynamic)?)?;
+        let dynamic = fingerprint(self.dynamic.as_ref().unwrap_or(&self.klamm))?;
+        for workload in WORKLOADS.iter().filter(|workload| matches!(workload.work, Work::SlowDisk { .. })) {
+            journal.tie(workload.name, &dynamic)?;
         }
         Ok(journal)
     }
@@ -271,6 +272,10 @@ mod tests {
         assert_eq!(kept(), Some([true, true]));
         fs::write(&dynamic, "new").expect("a file");
         assert_eq!(kept(), Some([true, false]));
+        let round = [Some([(figure::Figure::MbPerS, 1.0)].into()), None, None];
+        resumed.journal().expect("the run").add("slow-disk", 0, &round).expect("a round");
+        let without = Options { dynamic: None, resume: true, ..options(&words) }.journal().expect("the run");
+        assert_eq!(workloads.map(|name| without.round(name, 0).is_some()), [true, false]);
         fs::write(&klamm, "new").expect("a file");
         assert_eq!(kept(), None);
         fs::remove_dir_all(directory).expect("its removal");

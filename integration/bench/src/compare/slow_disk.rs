@@ -16,7 +16,6 @@ use crate::server::Setup;
 use crate::stats::Latencies;
 use crate::topic::Topic;
 
-pub(super) const NAME: &str = "slow-disk";
 const TOPIC: &str = "bulk";
 const GROUP: &str = "readers";
 /// Pauses between offset commits, and between new topics.
