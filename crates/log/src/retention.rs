@@ -10,12 +10,15 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::partition::{Inner, Partition, put_epochs};
 use super::removal::{Permit, Reason};
 use super::state::Segment;
 use super::types::Acks;
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
 use klamm_base::types::{Offset, TimestampMs};
+use klamm_protocol::batch::BatchView;
 use klamm_storage::{Committed, Durability, Key, KeyPrefix, Ops, Purpose};
 
 /// `DeleteRecordsRequest.HIGH_WATERMARK`.
@@ -148,11 +151,13 @@ impl Partition {
         let partition = self.id();
         let extent = |base_offset| Key::Extent { partition, base_offset };
         // The extent that holds the new log start stays as a whole. A search for it passes the deleted extents of all earlier
-        // partitions, so there is none if nothing stays.
+        // partitions, so there is none if nothing stays. `stored_end` cannot tell that: it passes through the middle of an
+        // extent while the writer reports the appends that it has joined.
         let mut kept = before;
-        if before < inner.stored_end
-            && let Some((base_offset, _)) =
+        if before < inner.log_end
+            && let Some((base_offset, batches)) =
                 self.shared.store.reader()?.extents(partition, before).next_extent()?
+            && !ends_below(batches, before)
         {
             kept = base_offset.min(before);
         }
@@ -186,6 +191,12 @@ impl Partition {
         }
         Ok(())
     }
+}
+
+/// True if all records of an extent are below this offset. False if it cannot be parsed, so that it stays.
+fn ends_below(extent: &[u8], offset: Offset) -> bool {
+    BatchView::all(&Bytes::copy_from_slice(extent))
+        .all(|batch| batch.is_ok_and(|batch| batch.last_offset() < offset))
 }
 
 /// Returns the log start after deleting the oldest segments beyond `retention.bytes`. The active segment

@@ -2,6 +2,8 @@
 
 use std::time::Instant;
 
+use futures_util::FutureExt as _;
+
 use super::*;
 use klamm_base::error::ErrorCode;
 use klamm_base::testing::{PATIENCE, settle};
@@ -65,6 +67,68 @@ async fn records_below_a_deleted_offset_are_removed() {
     assert_eq!(append(&partition, batch(1)).await.base_offset, 15);
     assert_eq!(append(&partition, batch(1)).await.log_start_offset, 15);
     assert_eq!(partition.epoch_end(1), (1, 17));
+}
+
+/// Deletes everything below the high watermark, without waiting for the store.
+type Deletion = fn(&LogManager, &Arc<Partition>);
+
+const DELETIONS: [(&str, Deletion); 5] = [
+    ("DeleteRecords", |_, log| drop(log.delete_records(-1).now_or_never())),
+    ("retention", |logs, _| logs.apply_retention()),
+    ("snapshot", |_, log| drop(log.delete_before(log.offsets().high_watermark))),
+    ("tiered retention", |_, log| log.expire_before(log.offsets().high_watermark, log.generation())),
+    ("local retention", |_, log| log.delete_local_before(log.offsets().high_watermark, log.generation())),
+];
+
+/// The writer joins the appends of a round into one extent, and then reports them one by one.
+#[tokio::test]
+async fn a_deletion_between_the_completions_of_a_round_keeps_later_records() {
+    // A segment for each batch, of which retention keeps none that is committed.
+    let configure = |config: &mut TopicConfig| {
+        config.segment_bytes = i32::try_from(batch(2).len()).unwrap();
+        config.retention_bytes = 0;
+    };
+    let mut seen = Vec::new();
+    let mut expected = Vec::new();
+    for ((name, delete), completed) in
+        DELETIONS.into_iter().flat_map(|kind| (1..=3).map(move |at| (kind, at)))
+    {
+        let mut world = World::new();
+        let partition = world.partition_with(configure);
+        let store = world.logs().store();
+        let pause = store.pause_writes();
+        for appended in 1..=3 {
+            offer(&partition, batch(2)).unwrap();
+            if appended == completed {
+                let (logs, partition) = (Arc::clone(world.logs()), Arc::clone(&partition));
+                store.commit_then(Ops::new(), Durability::Process, move |_| delete(&logs, &partition));
+            }
+        }
+        drop(pause);
+        // The round, and then the deletion that it queues.
+        (0..2).for_each(|_| partition.flush().unwrap());
+        drop(partition);
+        world.reopen();
+        let partition = world.partition();
+        let start = partition.local_start();
+        let read: Vec<_> = read_all(&partition, start).iter().map(BatchView::base_offset).collect();
+        seen.push((name, start, read));
+        expected.push((name, 2 * completed, (completed..3).map(|batch| 2 * batch).collect()));
+    }
+    assert_eq!(seen, expected);
+}
+
+#[tokio::test]
+async fn a_queued_append_keeps_no_deleted_extent() {
+    let world = World::new();
+    let partition = world.partition();
+    append(&partition, batch(2)).await;
+    let pause = world.logs().store().pause_writes();
+    offer(&partition, batch(2)).unwrap();
+    assert_eq!(partition.delete_before(2).unwrap(), 2);
+    drop(pause);
+    partition.flush().unwrap();
+    assert_eq!(extents(&world, &partition), [2]);
 }
 
 #[tokio::test]
