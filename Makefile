@@ -248,7 +248,8 @@ frameworks: setup-test test-build ## Test frameworks (Kafka Streams, Kafka Conne
 # Partial runs, and those of another binary, replace neither the committed report nor the rounds of a full run.
 BENCH_PARTIAL := $(ONLY)$(QUICK)$(NO_PEERS)$(KLAMM_BIN)$(DYNAMIC_BIN)$(BASELINE)
 BENCH_DIR := $(TARGET_DIR)/bench$(if $(BENCH_PARTIAL),/partial)
-# The workload slow-disk injects its limit with LD_PRELOAD, which the static binary ignores.
+# The workload slow-disk injects its limit with LD_PRELOAD, which the static binary ignores. make has to know whether it
+# is selected before the program runs, which refuses a --dynamic that it would not use.
 BENCH_BUILDS_DYNAMIC = $(if $(KLAMM_BIN)$(DYNAMIC_BIN),,$(if $(ONLY),$(filter $(addsuffix %,$(shell echo $(ONLY) | tr , " ")),slow-disk),$(if $(QUICK),,yes)))
 BENCH_DYNAMIC = $(if $(BENCH_BUILDS_DYNAMIC),$(TARGET_DIR)/release/klamm,$(DYNAMIC_BIN))
 .PHONY: bench

@@ -52,6 +52,11 @@ impl Kind {
             Self::Kfake => "kfake",
         }
     }
+
+    /// Name in a run in which a baseline may take the place of Apache Kafka.
+    pub(crate) fn name_in_run(self, has_baseline: bool) -> &'static str {
+        if self == Self::Kafka && has_baseline { "baseline" } else { self.name() }
+    }
 }
 
 /// Directories to remove when the run ends or is interrupted.

@@ -18,6 +18,8 @@ const IDENTITY: &str = "run";
 #[derive(Debug, Default, PartialEq)]
 pub struct Journal {
     path: PathBuf,
+    /// True if another binary of klamm takes the place of Apache Kafka. Such a run is never resumed.
+    pub(super) has_baseline: bool,
     /// Properties of the whole run, in lines that start with `#`.
     facts: BTreeMap<String, String>,
     rounds: BTreeMap<(String, usize), Round>,
@@ -101,7 +103,8 @@ impl Journal {
         for ((workload, number), round) in &self.rounds {
             for (kind, sample) in Kind::ALL.iter().zip(round) {
                 for (figure, value) in sample.iter().flatten() {
-                    let (broker, name, unit) = (kind.name(), figure.name(), figure.unit());
+                    let (broker, name, unit) =
+                        (kind.name_in_run(self.has_baseline), figure.name(), figure.unit());
                     let _ = writeln!(text, "{workload}\t{number}\t{broker}\t{name}\t{unit}\t{value}");
                 }
             }
@@ -115,6 +118,16 @@ impl Journal {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_baseline_is_not_called_apache_kafka() {
+        let path = std::env::temp_dir().join(format!("baseline-{}.tsv", uuid::Uuid::new_v4().simple()));
+        let mut journal = Journal { has_baseline: true, ..Journal::create(&path, "a").expect("a journal") };
+        journal.add("start", 0, &[None, Some([(Figure::MbPerS, 2.0)].into()), None]).expect("a round");
+        let text = fs::read_to_string(&path).expect("its file");
+        assert_eq!(text.lines().last(), Some("start\t0\tbaseline\tthroughput\tMB/s\t2"));
+        fs::remove_file(path).expect("its removal");
+    }
 
     #[test]
     fn only_the_same_run_is_resumed() {

@@ -95,6 +95,10 @@ fn fingerprint(binary: &Path) -> io::Result<String> {
     Ok(format!("{} bytes with CRC32C {:08x}", bytes.len(), crc32c::crc32c(&bytes)))
 }
 
+fn injects_faults(workload: &Workload) -> bool {
+    matches!(workload.work, Work::SlowDisk { .. })
+}
+
 impl Options {
     /// Starts this program anew if the environment names another binary or disk than the options, so that all parts
     /// measure the same.
@@ -138,12 +142,24 @@ impl Options {
         let path = self.scratch.join("rounds.tsv");
         let mut journal =
             if self.resume { Journal::resume(&path, &identity) } else { Journal::create(&path, &identity) }?;
+        journal.has_baseline = self.baseline.is_some();
         // Not part of the identity: every commit changes the binary of `make build`, and only one workload runs it.
-        let dynamic = fingerprint(self.dynamic.as_ref().unwrap_or(&self.klamm))?;
-        for workload in WORKLOADS.iter().filter(|workload| matches!(workload.work, Work::SlowDisk { .. })) {
-            journal.tie(workload.name, &dynamic)?;
+        let dynamic = self.dynamic.as_deref().map(fingerprint).transpose()?;
+        for workload in WORKLOADS.iter().filter(|workload| injects_faults(workload)) {
+            journal.tie(workload.name, dynamic.as_deref().unwrap_or("that of the run"))?;
         }
         Ok(journal)
+    }
+
+    /// Checks `--dynamic` up front, as its workload may start hours into the run.
+    fn dynamic(&self, selected: &[&Workload]) -> io::Result<Option<PathBuf>> {
+        let Some(dynamic) = self.dynamic.as_deref().map(binary).transpose()? else { return Ok(None) };
+        if !selected.iter().any(|workload| injects_faults(workload)) {
+            return Err(io::Error::other(
+                "only slow-disk runs the binary of DYNAMIC_BIN or --dynamic: select that workload, or omit the option",
+            ));
+        }
+        slow_disk::check_binary(&dynamic).map(|()| Some(dynamic))
     }
 
     fn run(&self) -> Run {
@@ -182,8 +198,8 @@ pub fn compare(options: &Options, registry: &Registry) -> io::Result<String> {
     let selected = options.selected()?;
     fs::create_dir_all(&options.scratch)?;
     let baseline = options.baseline.as_deref().map(binary).transpose()?;
-    let dynamic = options.dynamic.as_deref().map(binary).transpose()?;
-    let journal = options.journal()?;
+    let dynamic = options.dynamic(&selected)?;
+    let mut journal = options.journal()?;
     let setup = Setup {
         dynamic,
         baseline,
@@ -198,7 +214,8 @@ pub fn compare(options: &Options, registry: &Registry) -> io::Result<String> {
         circumstances = circumstances.without_kafka();
     }
     let allowed = selected.iter().filter(|workload| has_peers && check_open_files(workload).is_ok());
-    let floors = Floors::measure(allowed.filter_map(|workload| workload.floor()), &setup.scratch)?;
+    let floors =
+        Floors::of_run(allowed.filter_map(|workload| workload.floor()), &setup.scratch, &mut journal)?;
     eprint!("{floors}");
     let mut runner = Runner::new(setup, options.scale(), journal, options.profiler.clone());
     let mut outcomes = Vec::new();
@@ -251,6 +268,19 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
+    fn a_dynamic_binary_must_be_one_and_be_used() {
+        let checked = |dynamic, only| {
+            let options = options(&["--klamm", "-", "--dynamic", dynamic, "--only", only]);
+            options.dynamic(&options.selected().expect("workloads")).map_err(|error| error.to_string())
+        };
+        let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
+        assert!(checked("/bin/sh", "start,slow").is_ok_and(|binary| binary.is_some()));
+        assert!(checked("/bin/sh", "start").is_err_and(|error| error.starts_with("only slow-disk")));
+        assert!(checked(manifest, "slow").is_err_and(|error| error.contains("not a dynamically linked")));
+    }
+
+    #[test]
     fn another_dynamic_binary_repeats_only_its_workload() {
         let directory = std::env::temp_dir().join(format!("resume-{}", uuid::Uuid::new_v4().simple()));
         fs::create_dir(&directory).expect("a directory");
@@ -262,8 +292,8 @@ mod tests {
         }
         let mut journal = options(&words).journal().expect("a new run");
         let workloads = ["start", "slow-disk"];
+        let round = [Some([(figure::Figure::MbPerS, 1.0)].into()), None, None];
         for workload in workloads {
-            let round = [Some([(figure::Figure::MbPerS, 1.0)].into()), None, None];
             journal.add(workload, 0, &round).expect("a round");
         }
         let resumed = Options { resume: true, ..options(&words) };
@@ -272,7 +302,6 @@ mod tests {
         assert_eq!(kept(), Some([true, true]));
         fs::write(&dynamic, "new").expect("a file");
         assert_eq!(kept(), Some([true, false]));
-        let round = [Some([(figure::Figure::MbPerS, 1.0)].into()), None, None];
         resumed.journal().expect("the run").add("slow-disk", 0, &round).expect("a round");
         let without = Options { dynamic: None, resume: true, ..options(&words) }.journal().expect("the run");
         assert_eq!(workloads.map(|name| without.round(name, 0).is_some()), [true, false]);

@@ -231,8 +231,7 @@ impl Runner {
     }
 
     fn failed(&self, kind: Kind, error: &io::Error) -> String {
-        let is_baseline = kind == Kind::Kafka && self.setup.baseline.is_some();
-        format!("{}: {error}", if is_baseline { "baseline" } else { kind.name() })
+        format!("{}: {error}", kind.name_in_run(self.setup.baseline.is_some()))
     }
 
     /// Brokers that take part in a workload.

@@ -2,6 +2,7 @@
 //! Kafka is not measured.
 
 use std::io;
+use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -22,14 +23,19 @@ const GROUP: &str = "readers";
 const COMMIT_PAUSE: Duration = Duration::from_millis(100);
 const CREATE_PAUSE: Duration = Duration::from_secs(1);
 
-pub(super) fn measure(flush_bytes_s: i64, seconds: f64, setup: &Setup) -> io::Result<Sample> {
-    let binary = setup.dynamic.as_ref().unwrap_or(&setup.klamm);
-    if !is_injectable(binary) {
-        let binary = binary.display();
-        return Err(io::Error::other(format!(
-            "{binary} is not a dynamically linked binary: name one with DYNAMIC_BIN or --dynamic"
-        )));
+/// Checks that the limit can be injected into a binary.
+pub(super) fn check_binary(binary: &Path) -> io::Result<()> {
+    if is_injectable(binary) {
+        return Ok(());
     }
+    let binary = binary.display();
+    Err(io::Error::other(format!(
+        "{binary} is not a dynamically linked binary: name one with DYNAMIC_BIN or --dynamic"
+    )))
+}
+
+pub(super) fn measure(flush_bytes_s: i64, seconds: f64, setup: &Setup) -> io::Result<Sample> {
+    check_binary(setup.dynamic.as_ref().unwrap_or(&setup.klamm))?;
     // `Cluster` panics if a node fails.
     thread::scope(|scope| ended(scope.spawn(|| live(flush_bytes_s, seconds, setup)).join()))
 }

@@ -15,6 +15,7 @@ use std::process::{Child, Command, Stdio};
 use clap::Subcommand;
 
 use super::figure::Figure;
+use super::journal::Journal;
 use super::report::{number, range};
 use crate::load::{Limit, approximate};
 use crate::process::usage;
@@ -152,6 +153,30 @@ impl Floors {
         Ok(Self(measured))
     }
 
+    /// Like [`Self::measure`], but a resumed run keeps the floors that were measured with its first rounds.
+    pub(super) fn of_run(
+        floors: impl Iterator<Item = Floor>,
+        directory: &Path,
+        journal: &mut Journal,
+    ) -> io::Result<Self> {
+        let fact = |floor: Floor| format!("baseline for {floor}");
+        let (mut known, mut missing) = (BTreeMap::new(), Vec::new());
+        for floor in floors {
+            let values: Option<Vec<f64>> = journal
+                .fact(&fact(floor))
+                .and_then(|text| text.split(' ').map(|word| word.parse().ok()).collect());
+            match values.as_deref().and_then(Spread::of) {
+                Some(spread) => known.extend([(floor, spread)]),
+                None => missing.push(floor),
+            }
+        }
+        for (floor, spread) in Self::measure(missing.into_iter(), directory)?.0 {
+            journal.set(&fact(floor), &format!("{} {} {}", spread.min, spread.median, spread.max))?;
+            known.insert(floor, spread);
+        }
+        Ok(Self(known))
+    }
+
     /// True if nothing was measured.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -171,5 +196,25 @@ impl fmt::Display for Floors {
             writeln!(f, "baseline for {floor}: {} {}", range(Some(*spread)), floor.figure().unit())?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_resumed_run_keeps_its_floors() {
+        let path = std::env::temp_dir().join(format!("floors-{}.tsv", uuid::Uuid::new_v4().simple()));
+        let saved =
+            Journal::create(&path, "a").and_then(|mut run| run.set("baseline for requests 8", "1 1.5 4"));
+        let mut journal = saved.and_then(|()| Journal::resume(&path, "a")).expect("a journal");
+        let floor = Floor::Requests { connections: 8 };
+        let floors = Floors::of_run([floor, floor].into_iter(), Path::new("unused"), &mut journal);
+        assert_eq!(
+            floors.expect("no measurement").0,
+            [(floor, Spread { min: 1.0, median: 1.5, max: 4.0 })].into()
+        );
+        std::fs::remove_file(path).expect("its removal");
     }
 }
