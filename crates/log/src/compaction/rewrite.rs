@@ -184,7 +184,8 @@ impl Rewrite {
             return Ok(Kept::Same);
         }
         self.seen_to = self.seen_to.max(batch.last_offset() + 1);
-        if batch.base_offset() < self.first {
+        // A replica whose log starts inside a batch has that batch in its first segment, so the last offset decides.
+        if batch.last_offset() < self.first {
             // Below the log start there are only leftovers in an extent that also has live batches.
             let is_needed = batch.last_offset() >= self.log_start;
             return Ok(if is_needed { Kept::Same } else { Kept::Nothing });
@@ -200,7 +201,7 @@ impl Rewrite {
         };
         let kept_bytes = left.as_ref().map_or(0, |left| left.len() as u64);
         stats.kept_bytes += kept_bytes;
-        let at = self.work.partition_point(|work| work.base_offset <= batch.base_offset());
+        let at = self.work.partition_point(|work| work.base_offset <= batch.last_offset());
         if let Some(work) = at.checked_sub(1).and_then(|at| self.work.get_mut(at)) {
             work.change_bytes += signed(kept_bytes) - signed(batch.len() as u64);
             if let Some(left) = left {

@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod model;
+mod start_inside_batch;
 
 use super::*;
 use crate::tests::{NOW_MS, World, append, read_all};
