@@ -33,13 +33,11 @@ impl Partition {
     /// deleted.
     pub async fn delete_records(self: &Arc<Self>, before: Offset) -> Result<Offset, ApiError> {
         let (log_start, committed) = self.start_delete_records(before)?;
-        if let Some(committed) = committed {
-            committed.await?;
-        }
+        committed.await?;
         Ok(log_start)
     }
 
-    fn start_delete_records(&self, before: Offset) -> Result<(Offset, Option<Committed>), ApiError> {
+    fn start_delete_records(&self, before: Offset) -> Result<(Offset, Committed), ApiError> {
         let config = self.log_config();
         if !config.deletes && config.compacts {
             let message = format!(
@@ -62,10 +60,10 @@ impl Partition {
             return Err(ApiError::with(ErrorCode::OffsetOutOfRange, message));
         }
         if before <= inner.log_start {
-            return Ok((inner.log_start, None));
+            // The deletion that has moved the log start may still be queued.
+            return Ok((inner.log_start, self.shared.store.commit(Ops::new(), Durability::Process)));
         }
-        let committed = self.move_log_start(&mut inner, before, Reason::DeleteRecords);
-        Ok((before, Some(committed)))
+        Ok((before, self.move_log_start(&mut inner, before, Reason::DeleteRecords)))
     }
 
     /// Applies the topic's retention settings.

@@ -132,6 +132,17 @@ async fn a_queued_append_keeps_no_deleted_extent() {
 }
 
 #[tokio::test]
+async fn a_repeated_deletion_waits_until_the_first_is_stored() {
+    let world = World::new();
+    let partition = world.partition();
+    append(&partition, batch(2)).await;
+    let pause = world.logs().store().pause_writes();
+    assert_eq!([2, 2, 1].map(|before| partition.delete_records(before).now_or_never().is_some()), [false; 3]);
+    drop(pause);
+    assert_eq!(partition.delete_records(1).await.unwrap(), 2);
+}
+
+#[tokio::test]
 async fn delete_records_is_refused_for_compacted_topics() {
     let world = World::new();
     let partition = world.partition_with(|config| config.cleanup_policy = vec!["compact".into()]);
