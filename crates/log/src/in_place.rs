@@ -44,7 +44,7 @@ impl Partition {
         at_least_one_batch: bool,
         upto: ReadUpTo,
     ) -> Result<Option<(Read, Vec<FilePart>, Offset)>, ApiError> {
-        let (mut read, end) = self.readable(offset, upto)?;
+        let (mut read, end, version) = self.readable(offset, upto)?;
         let mut walk = Walk { offset, end, budget: Budget::new(max_bytes, at_least_one_batch) };
         let mut parts = Vec::new();
         while !walk.is_over() {
@@ -65,10 +65,9 @@ impl Partition {
         if read.aborted.is_some() {
             read.aborted = Some(self.aborted_between(offset, walk.offset)?);
         }
-        if self.is_remote(offset) {
+        if self.is_remote(offset) || self.check_still_readable(offset)? != version {
             return Ok(None);
         }
-        self.check_still_readable(offset)?;
         Ok(Some((read, parts, walk.offset)))
     }
 }

@@ -17,6 +17,8 @@
 //!   without the knowledge of its coordinator.
 //! - `conditional` appends only at an expected end of the log, for writers that decide on what they have read.
 //! - `tier` lets a [`RemoteLog`] move the oldest records to tiered storage, and serves reads of them from it.
+//! - `retention` moves the log start, and `trim` removes what is below it. `owner` makes that, compaction and
+//!   truncation take turns.
 //! - `removal` is the gate of all deletions. `strays` and `preserve` keep what may be destroyed by mistake.
 //! - A [`Pause`] withholds acknowledgements, so that a backup of several nodes is one point in time.
 //! - [`LogImport`] fills a log from Apache Kafka's files.
@@ -34,6 +36,7 @@ mod import;
 mod in_place;
 mod leadership;
 mod manager;
+mod owner;
 mod partition;
 mod pause;
 mod pending;
@@ -54,6 +57,7 @@ mod tail;
 mod tests;
 mod tier;
 mod transactions;
+mod trim;
 mod truncate;
 mod types;
 mod validate;

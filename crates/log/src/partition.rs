@@ -13,11 +13,12 @@ use uuid::Uuid;
 use super::checkpoint::Checkpoints;
 use super::epochs::{EpochChanges, Epochs};
 use super::leadership::{Brokers, LeaderContext};
+use super::owner::{Owner, Work};
 use super::pause::Gate;
 use super::pending::PendingAppend;
 use super::preserve::Preservation;
 use super::producers::{Producers, Verdict};
-use super::removal::{Permit, Removals};
+use super::removal::Removals;
 use super::role::{IsrCandidates, IsrChanges, Role};
 use super::settings::LogConfig;
 use super::state::{PartitionState, Segment};
@@ -94,8 +95,10 @@ pub struct Partition {
 /// Mutable state of a partition.
 pub struct Inner {
     pub log_start: Offset,
-    /// First offset in the store. The records before it are in tiered storage.
+    /// First offset that is read from the store. The records before it are in tiered storage.
     pub(crate) local_start: Offset,
+    /// Local start at the last [trimming](super::trim).
+    pub(crate) trimmed_to: Offset,
     /// Offset after the last record that was copied to tiered storage, if that is known.
     pub(crate) copied_end: Option<Offset>,
     /// Offset of the next record. Batches below it may still be queued for the store.
@@ -113,8 +116,7 @@ pub struct Inner {
     pub(crate) leaderships_ended: u32,
     /// Number of truncations. Writes that were queued before a truncation do not advance the stored end.
     pub truncations: u32,
-    /// True during a truncation.
-    pub(crate) is_truncating: bool,
+    pub(crate) owner: Owner,
     /// Start and end of the records that were last preserved, and the number of truncations then.
     pub(crate) preserved: Option<(Offset, Offset, u32)>,
     /// See [`Partition::set_fully_replicated`].
@@ -131,16 +133,13 @@ pub struct Inner {
     pub largest_timestamp: TimestampMs,
     pub epochs: Epochs,
     pub producers: Producers,
-    /// Segments before the active one.
+    /// Segments before the active one, including deleted ones that are not trimmed yet.
     pub closed: VecDeque<Segment>,
     pub active: Segment,
     /// Number of records since the last append that requested a sync.
     unsynced: i64,
     /// End of the compacted part; `None` if the log was never compacted.
     pub(crate) cleaned_to: Option<Offset>,
-    /// First and last extent that a queued rewrite replaces. Reads from the store may see them before or
-    /// after it.
-    pub(crate) rewriting: Option<(Offset, Offset)>,
     pub is_deleted: bool,
     pub(crate) watchers: Watchers,
     /// Watches that also follow the log end.
@@ -167,6 +166,8 @@ impl From<StoredPartition> for Inner {
         Self {
             log_start: state.log_start,
             local_start: state.local_start,
+            // It is not stored. This is a lower bound, and trimming can be repeated.
+            trimmed_to: closed.front().unwrap_or(&state.active).base_offset.min(state.local_start),
             copied_end: None,
             log_end: state.log_end,
             stored_end: state.log_end,
@@ -175,7 +176,7 @@ impl From<StoredPartition> for Inner {
             role: Role::of_stored(&state),
             leaderships_ended: 0,
             truncations: 0,
-            is_truncating: false,
+            owner: Owner::default(),
             preserved: None,
             is_fully_replicated: true,
             uncommitted_bytes: 0,
@@ -190,7 +191,6 @@ impl From<StoredPartition> for Inner {
             active: state.active,
             unsynced: 0,
             cleaned_to,
-            rewriting: None,
             is_deleted: false,
             watchers: Watchers::default(),
             end_watchers: Watchers::default(),
@@ -236,6 +236,7 @@ impl Partition {
         restored.deletions = std::mem::take(&mut inner.deletions);
         restored.role = std::mem::replace(&mut inner.role, Role::Offline);
         restored.high_watermark = inner.high_watermark.min(restored.log_end).max(restored.local_start);
+        restored.owner = inner.owner.vacated();
         restored.replicated_bytes = inner.replicated_bytes;
         restored.is_fully_replicated = inner.is_fully_replicated;
         (restored.leaderships_ended, restored.truncations) = (inner.leaderships_ended, inner.truncations + 1);
@@ -525,7 +526,7 @@ impl Partition {
             let message = format!("Partition {} was deleted", self.name);
             return Err(AppendError::with(ErrorCode::UnknownTopicOrPartition, message));
         }
-        if inner.is_truncating {
+        if inner.owner.work() == Some(Work::Truncation) {
             let message = format!("Partition {} is being truncated", self.name);
             return Err(AppendError::with(ErrorCode::NotLeaderOrFollower, message));
         }
@@ -557,23 +558,6 @@ impl Partition {
             let _ = sender.send(committed);
         });
         PendingAppend { receiver, appended, leaderships_ended, partition: Arc::clone(self) }
-    }
-
-    /// Queues a write that replaces extents. The caller holds the lock and has set `rewriting`.
-    pub(crate) fn commit_rewrite(
-        self: &Arc<Self>,
-        ops: Ops,
-        _: &Permit,
-    ) -> oneshot::Receiver<Result<(), StorageError>> {
-        let (sender, receiver) = oneshot::channel();
-        let partition = Arc::clone(self);
-        self.shared.store.commit_then(ops, Durability::Process, move |result| {
-            partition.inner.lock().rewriting = None;
-            drop(partition);
-            // The receiver is gone when nobody waits for the result.
-            let _ = sender.send(result);
-        });
-        receiver
     }
 
     /// Records that everything below `end` is stored, `bytes` more than before. The writer calls this in
@@ -763,6 +747,7 @@ impl Partition {
     pub(crate) fn mark_deleted(&self) {
         let mut inner = self.inner.lock();
         inner.is_deleted = true;
+        inner.owner = inner.owner.vacated();
         inner.commits.fail(ErrorCode::NotLeaderOrFollower);
         inner.deletions.fail(ErrorCode::NotLeaderOrFollower);
         inner.wake();
@@ -843,7 +828,7 @@ impl Inner {
     }
 
     pub fn size_bytes(&self) -> u64 {
-        self.closed.iter().map(|segment| segment.size_bytes).sum::<u64>() + self.active.size_bytes
+        self.segments().map(|(segment, _)| segment.size_bytes).sum()
     }
 
     fn roll_if_full(

@@ -1,7 +1,10 @@
 //! Reads of a partition's log: records by offset, and offsets by timestamp.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
+use super::owner::Version;
 use super::partition::Partition;
 use super::types::{FoundOffset, OffsetQuery, Offsets, Read, ReadUpTo};
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
@@ -48,14 +51,18 @@ impl Partition {
         self.read_from(offset, Budget::new(max_bytes, at_least_one_batch), upto, Sources::Memory)
     }
 
-    /// Returns a result without batches, and the end of what `upto` allows to read.
-    pub(crate) fn readable(&self, offset: Offset, upto: ReadUpTo) -> Result<(Read, Offset), ApiError> {
-        let (offsets, stored_end) = {
+    /// Returns a result without batches, the end of what `upto` allows to read, and the version that both belong to.
+    pub(crate) fn readable(
+        &self,
+        offset: Offset,
+        upto: ReadUpTo,
+    ) -> Result<(Read, Offset, Version), ApiError> {
+        let (offsets, stored_end, version) = {
             let inner = self.inner.lock();
             if inner.is_deleted {
                 return Err(ErrorCode::UnknownTopicOrPartition.into());
             }
-            (inner.offsets(), inner.stored_end)
+            (inner.offsets(), inner.stored_end, inner.version())
         };
         if offset < offsets.log_start || offset > offsets.log_end {
             let Offsets { log_start, log_end, .. } = offsets;
@@ -72,7 +79,7 @@ impl Partition {
             ReadUpTo::LogEnd => stored_end,
         };
         let aborted = (upto == ReadUpTo::LastStable).then(Vec::new);
-        Ok((Read { batches: Vec::new(), offsets, stored_end, aborted }, end))
+        Ok((Read { batches: Vec::new(), offsets, stored_end, aborted }, end, version))
     }
 
     fn read_from(
@@ -84,7 +91,7 @@ impl Partition {
     ) -> Result<Option<Read>, ApiError> {
         match self.read_local(offset, budget, upto, sources) {
             Err(error) if error.code == ErrorCode::OffsetMovedToTieredStorage && upto != ReadUpTo::LogEnd => {
-                let (mut read, end) = self.readable(offset, upto)?;
+                let (mut read, end, _) = self.readable(offset, upto)?;
                 if offset < end && !budget.is_spent() {
                     self.remote()?.read(self, offset, budget.left, budget.at_least_one, &mut read)?;
                 }
@@ -97,35 +104,58 @@ impl Partition {
     fn read_local(
         &self,
         offset: Offset,
-        mut budget: Budget,
+        budget: Budget,
         upto: ReadUpTo,
         sources: Sources,
     ) -> Result<Option<Read>, ApiError> {
-        let (mut read, end) = self.readable(offset, upto)?;
-        self.check_still_readable(offset)?;
-        if offset >= end || budget.is_spent() {
-            return Ok(Some(read));
+        loop {
+            let (mut read, end, version) = self.readable(offset, upto)?;
+            self.check_still_readable(offset)?;
+            if offset >= end || budget.is_spent() {
+                return Ok(Some(read));
+            }
+            let Some(batches) = self.read_batches(offset..end, budget, sources)? else { return Ok(None) };
+            read.batches = batches;
+            if self.complete_read(offset, &mut read, version)? {
+                return Ok(Some(read));
+            }
         }
-        let mut progress = ReadProgress { offset, end, budget: &mut budget, pieces: &mut read.batches };
-        let in_memory = self.read_tail_or_cache(&mut progress);
-        if !in_memory {
+    }
+
+    /// Returns `None` if these sources are not enough.
+    pub(crate) fn read_batches(
+        &self,
+        Range { start: offset, end }: Range<Offset>,
+        mut budget: Budget,
+        sources: Sources,
+    ) -> Result<Option<Vec<Bytes>>, ApiError> {
+        let mut pieces = Vec::new();
+        let mut progress = ReadProgress { offset, end, budget: &mut budget, pieces: &mut pieces };
+        if !self.read_tail_or_cache(&mut progress) {
             if sources == Sources::Memory {
                 return Ok(None);
             }
             self.read_stored(&mut progress)?;
         }
+        Ok(Some(pieces))
+    }
+
+    /// Adds the aborted transactions. Returns false if the read has to be repeated.
+    pub(crate) fn complete_read(
+        &self,
+        offset: Offset,
+        read: &mut Read,
+        began: Version,
+    ) -> Result<bool, ApiError> {
         if read.aborted.is_some() {
             read.aborted = Some(self.aborted_within(offset, &read.batches)?);
         }
-        if read.aborted.is_some() || !in_memory {
-            self.check_still_readable(offset)?;
-        }
-        Ok(Some(read))
+        Ok(self.check_still_readable(offset)? == began)
     }
 
-    /// Repeats the checks after a read. If a start offset moved or the topic was deleted meanwhile, records or
-    /// the index of aborted transactions may have been missing.
-    pub(crate) fn check_still_readable(&self, offset: Offset) -> Result<(), ApiError> {
+    /// Repeats the checks after a read, and returns the present version. If a start offset moved or the topic was
+    /// deleted meanwhile, records or the index of aborted transactions may have been missing.
+    pub(crate) fn check_still_readable(&self, offset: Offset) -> Result<Version, ApiError> {
         let inner = self.inner.lock();
         if inner.is_deleted {
             return Err(ErrorCode::UnknownTopicOrPartition.into());
@@ -133,7 +163,11 @@ impl Partition {
         if offset < inner.log_start {
             return Err(ErrorCode::OffsetOutOfRange.into());
         }
-        if offset < inner.local_start { Err(ErrorCode::OffsetMovedToTieredStorage.into()) } else { Ok(()) }
+        if offset < inner.local_start {
+            Err(ErrorCode::OffsetMovedToTieredStorage.into())
+        } else {
+            Ok(inner.version())
+        }
     }
 
     /// Reads from the tail and the store's cache. Returns false if the disk may have more.
@@ -236,7 +270,7 @@ impl Partition {
     fn max_timestamp(&self) -> Result<Option<FoundOffset>, ApiError> {
         let (segment, local_start, high_watermark) = {
             let inner = self.inner.lock();
-            let segments = inner.closed.iter().chain(std::iter::once(&inner.active));
+            let segments = inner.segments().map(|(segment, _)| segment);
             // The first of equal ones.
             let latest = segments.copied().reduce(|latest, segment| {
                 if segment.max_timestamp > latest.max_timestamp { segment } else { latest }
@@ -292,7 +326,7 @@ impl Partition {
     fn first_at_least(&self, target: TimestampMs) -> Result<Option<FoundOffset>, ApiError> {
         let segment = {
             let inner = self.inner.lock();
-            let mut segments = inner.closed.iter().chain(std::iter::once(&inner.active));
+            let mut segments = inner.segments().map(|(segment, _)| segment);
             let found = segments.find(|segment| segment.max_timestamp >= target);
             found.map(|segment| segment.base_offset.max(inner.local_start))
         };
@@ -359,7 +393,7 @@ pub fn record_at_least(
 
 /// Sources that a read may use.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Sources {
+pub(crate) enum Sources {
     Memory,
     All,
 }

@@ -5,21 +5,17 @@
 //! oldest first, and the active one only by time. Records below the log start are deleted at once, even
 //! within a segment. The log size includes segments that are deleted in part.
 //!
-//! A deletion is a small write: a tombstone for a range of keys and the new log start, in one atomic step.
-//! The store then frees the space in the background.
+//! A deletion only moves the log start, below which nothing is read. [`trim`](super::trim) removes the records.
 
 use std::sync::Arc;
-
-use bytes::Bytes;
 
 use super::partition::{Inner, Partition, put_epochs};
 use super::removal::{Permit, Reason};
 use super::state::Segment;
 use super::types::Acks;
-use klamm_base::error::{ApiError, ErrorCode, StorageError};
+use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::{Offset, TimestampMs};
-use klamm_protocol::batch::BatchView;
-use klamm_storage::{Committed, Durability, Key, KeyPrefix, Ops, Purpose};
+use klamm_storage::{Committed, Durability, Key, Ops, Purpose};
 
 /// `DeleteRecordsRequest.HIGH_WATERMARK`.
 const HIGH_WATERMARK: Offset = -1;
@@ -68,13 +64,14 @@ impl Partition {
 
     /// Applies the topic's retention settings.
     pub(crate) fn apply_retention(&self, now_ms: TimestampMs) {
+        self.catch_up_trimming(&mut self.inner.lock());
         let config = self.log_config();
         // Tiered storage applies the retention of its topics, to both tiers.
         if !config.deletes || (config.is_tiered && self.shared.remote.get().is_some()) {
             return;
         }
         let mut inner = self.inner.lock();
-        if inner.is_deleted || inner.is_truncating || self.shared.store.failure().is_some() {
+        if !self.accepts_changes(&inner) {
             return;
         }
         let by_size = by_size(&inner, config.retention_bytes);
@@ -85,20 +82,27 @@ impl Partition {
         }
         if before > inner.active.base_offset {
             // The active segment is deleted too, and a new one starts.
-            let old = std::mem::replace(&mut inner.active, Segment::new(before, now_ms));
-            inner.closed.push_back(old);
+            self.close_active_segment(&mut inner, now_ms);
         }
         drop(self.move_log_start(&mut inner, before, Reason::Retention));
+    }
+
+    /// Starts a new segment without an append.
+    pub(crate) fn close_active_segment(&self, inner: &mut Inner, now_ms: TimestampMs) {
+        let (partition, mut ops) = (self.id(), Ops::new());
+        inner.roll(partition, now_ms, &mut ops);
+        ops.put(&Key::PartitionState { partition }, inner.state().encode());
+        drop(self.shared.store.commit(ops, Durability::Process));
     }
 
     /// Removes the state of inactive producers.
     pub(crate) fn expire_producers(&self, now_ms: TimestampMs, expiration_ms: i64) {
         let mut inner = self.inner.lock();
-        if inner.is_truncating || self.shared.store.failure().is_some() {
+        if !self.accepts_changes(&inner) {
             return;
         }
         let expired = inner.producers.expire(now_ms, expiration_ms);
-        if expired.is_empty() || inner.is_deleted {
+        if expired.is_empty() {
             return;
         }
         let mut ops = Ops::new();
@@ -124,77 +128,11 @@ impl Partition {
         self.shared.store.commit(ops, Durability::Process)
     }
 
-    /// Deletes the records below a stored offset from the store, but keeps their leader epochs.
+    /// Deletes the local records below a stored offset, but keeps their leader epochs.
     pub(crate) fn move_local_start(&self, inner: &mut Inner, before: Offset, ops: &mut Ops, _: &Permit) {
-        let partition = self.id();
-        // A read error must not prevent the deletion. The space is freed by the next one.
-        if let Err(error) = self.cut(inner, before, ops) {
-            klamm_base::error!(partition = self.name(), %error, "cannot free the space of deleted records yet");
-        }
         inner.local_start = before;
-        let active_base = inner.active.base_offset;
-        while let Some(first) = inner.closed.front().copied() {
-            let next = inner.closed.get(1).map_or(active_base, |segment| segment.base_offset);
-            if next > before {
-                break;
-            }
-            ops.delete(&Key::Segment { partition, base_offset: first.base_offset });
-            inner.closed.pop_front();
-        }
-        inner.producers.transactions.trim_aborted(partition, before, ops);
+        self.trim(inner, ops);
     }
-
-    /// Deletes the extents below an offset, and their entries in the time index.
-    fn cut(&self, inner: &Inner, before: Offset, ops: &mut Ops) -> Result<(), StorageError> {
-        let partition = self.id();
-        let extent = |base_offset| Key::Extent { partition, base_offset };
-        // The extent that holds the new log start stays as a whole. A search for it passes the deleted extents of all earlier
-        // partitions, so there is none if nothing stays. `stored_end` cannot tell that: it passes through the middle of an
-        // extent while the writer reports the appends that it has joined.
-        let mut kept = before;
-        if before < inner.log_end
-            && let Some((base_offset, batches)) =
-                self.shared.store.reader()?.extents(partition, before).next_extent()?
-            && !ends_below(batches, before)
-        {
-            kept = base_offset.min(before);
-        }
-        // A rewrite may join extents into one that starts with the first of them.
-        let kept = match inner.rewriting {
-            Some((first, last)) if first < kept && kept <= last => first,
-            _ => kept,
-        };
-        ops.delete_range(&extent(0), &extent(kept));
-        self.trim_time_index(kept, ops)
-    }
-
-    /// Deletes the entries of deleted extents except the last one, which records the largest timestamp before
-    /// the remaining records.
-    fn trim_time_index(&self, kept: Offset, ops: &mut Ops) -> Result<(), StorageError> {
-        let partition = self.id();
-        let prefix = KeyPrefix::TimeIndexOf { partition };
-        let mut last_below = None;
-        for entry in self.shared.store.reader()?.scan(&prefix) {
-            let (key, value) = entry?;
-            let offset = <[u8; 8]>::try_from(&value[..]).map(Offset::from_be_bytes);
-            let offset =
-                offset.map_err(|_| StorageError::Damaged("truncated entry of the time index".to_owned()))?;
-            if offset >= kept {
-                break;
-            }
-            last_below = Some(key);
-        }
-        if let Some(last) = last_below {
-            ops.delete_range(&Key::TimeIndex { partition, timestamp: TimestampMs::MIN }, &last);
-        }
-        Ok(())
-    }
-}
-
-/// True if all records of an extent are below this offset. False if it cannot be parsed, so that it stays.
-fn ends_below(extent: &[u8], offset: Offset) -> bool {
-    BatchView::all(&Bytes::copy_from_slice(extent))
-        .all(|batch| batch.is_ok_and(|batch| batch.last_offset() < offset))
 }
 
 /// Returns the log start after deleting the oldest segments beyond `retention.bytes`. The active segment
@@ -237,10 +175,17 @@ fn is_empty_end(inner: &Inner, segment: &Segment) -> bool {
 }
 
 impl Inner {
-    /// Iterates over all segments with the end offset of each.
+    /// Iterates over the segments that are not deleted, with the end offset of each.
     pub(crate) fn segments(&self) -> impl Iterator<Item = (&Segment, Offset)> {
-        let all = || self.closed.iter().chain(std::iter::once(&self.active));
+        let deleted = self.deleted_segments();
+        let all = || self.closed.range(deleted..).chain(std::iter::once(&self.active));
         let ends = all().skip(1).map(|segment| segment.base_offset).chain(std::iter::once(self.log_end));
         all().zip(ends)
+    }
+
+    /// Returns the number of closed segments that end at or below the local start.
+    pub(crate) fn deleted_segments(&self) -> usize {
+        let successors = self.closed.iter().chain(std::iter::once(&self.active)).skip(1);
+        successors.take_while(|next| next.base_offset <= self.local_start).count()
     }
 }

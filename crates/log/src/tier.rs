@@ -8,9 +8,10 @@ use std::pin::Pin;
 use std::sync::{Arc, Weak};
 
 use super::manager::LogManager;
-use super::partition::{Inner, Partition};
+use super::partition::{Inner, Partition, put_epochs};
 use super::removal::Reason;
 use super::state::Segment;
+use super::truncate::Target;
 use super::types::{FoundOffset, OffsetQuery, Offsets, Read, ReadUpTo};
 use super::watch::Watch;
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
@@ -172,10 +173,7 @@ impl Partition {
     }
 
     fn can_change(&self, inner: &Inner, generation: u32) -> bool {
-        inner.truncations == generation
-            && !inner.is_deleted
-            && !inner.is_truncating
-            && self.shared.store.failure().is_none()
+        inner.truncations == generation && self.accepts_changes(inner)
     }
 
     /// Deletes the local records below an offset up to which tiered storage has them. Does nothing after a truncation. May
@@ -227,10 +225,7 @@ impl Partition {
         let now_ms = self.shared.clock.now_ms();
         let mut inner = self.inner.lock();
         if self.can_change(&inner, generation) && inner.active.base_offset == start && inner.log_end > start {
-            let mut ops = Ops::new();
-            inner.roll(self.id(), now_ms, &mut ops);
-            ops.put(&Key::PartitionState { partition: self.id() }, inner.state().encode());
-            drop(self.shared.store.commit(ops, Durability::Process));
+            self.close_active_segment(&mut inner, now_ms);
         }
     }
 
@@ -247,18 +242,19 @@ impl Partition {
     /// # Errors
     /// When the store cannot be written.
     pub fn restart_after_remote(self: &Arc<Self>, start: &RemoteStart) -> Result<(), StorageError> {
-        self.restart_with(start.log_end, Reason::Tiered, |inner, ops| {
-            inner.log_start = start.log_start.clamp(0, start.log_end);
-            for (epoch, offset) in start.epochs.iter().filter(|(_, offset)| *offset < start.log_end) {
-                super::partition::put_epochs(ops, self.id(), inner.epochs.assign(*epoch, *offset));
-            }
-            let log_start = inner.log_start;
-            super::partition::put_epochs(ops, self.id(), inner.epochs.truncate_front(log_start));
-            inner.leader_epoch = inner.leader_epoch.max(inner.epochs.latest().unwrap_or(0));
-            let producers: HashMap<_, _> =
-                start.producers.iter().map(|one| (one.producer_id, *one)).collect();
-            inner.producers.adopt(&producers, self.id(), ops);
-        })
+        self.truncate(Target::AfterRemote(start)).map(drop)
+    }
+
+    /// Gives a restarted log the state of its records in tiered storage.
+    pub(crate) fn adopt_remote(&self, start: &RemoteStart, inner: &mut Inner, ops: &mut Ops) {
+        inner.log_start = start.log_start.clamp(0, start.log_end);
+        for (epoch, offset) in start.epochs.iter().filter(|(_, offset)| *offset < start.log_end) {
+            put_epochs(ops, self.id(), inner.epochs.assign(*epoch, *offset));
+        }
+        put_epochs(ops, self.id(), inner.epochs.truncate_front(inner.log_start));
+        inner.leader_epoch = inner.leader_epoch.max(inner.epochs.latest().unwrap_or(0));
+        let producers: HashMap<_, _> = start.producers.iter().map(|one| (one.producer_id, *one)).collect();
+        inner.producers.adopt(&producers, self.id(), ops);
     }
 
     /// Wakes the fetches that wait for this partition.

@@ -11,14 +11,87 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::epochs::Epochs;
+use super::owner::{Turn, Work};
 use super::partition::{Inner, Partition, put_epochs};
-use super::producers::{Producers, Rebuilding};
+use super::producers::Rebuilding;
 use super::removal::{Permit, Reason};
 use super::state::{Segment, delete_records};
+use super::tier::RemoteStart;
+use super::trim::ends_below;
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
 use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, Offset, ProducerId, TimestampMs};
 use klamm_protocol::batch::BatchView;
 use klamm_storage::{Durability, Key, KeyPrefix, Ops};
+
+/// State in which a truncation leaves the log.
+#[derive(Clone, Copy)]
+pub(crate) enum Target<'a> {
+    /// Without the records from this offset on.
+    End(Offset),
+    /// Empty, at this offset.
+    Empty(Offset, Reason),
+    /// Empty, after the records in tiered storage.
+    AfterRemote(&'a RemoteStart),
+}
+
+/// Truncation in progress.
+pub(crate) struct Truncation<'a> {
+    turn: Turn,
+    target: Target<'a>,
+    phase: Phase,
+}
+
+enum Phase {
+    Start,
+    /// The writes that were queued at the start are stored.
+    Settled,
+    Planned(Box<Plan>),
+    /// The log ends here.
+    Applied(Offset),
+}
+
+/// Result of a step.
+pub(crate) enum Progress {
+    /// This must succeed before the next step. It blocks.
+    Waits(Box<dyn FnOnce() -> Result<(), StorageError>>),
+    GoesOn,
+    /// The log ends here.
+    Finished(Offset),
+}
+
+impl Truncation<'_> {
+    pub fn step(&mut self) -> Result<Progress, StorageError> {
+        let log = self.turn.partition();
+        let write =
+            |ops| Progress::Waits(Box::new(log.shared.store.start_blocking_commit(ops, Durability::Process)));
+        let Some(mut inner) = self.turn.lock() else {
+            let reloaded = || StorageError::Write("a write failed during the truncation".to_owned());
+            return log.is_deleted().then(|| Progress::Finished(log.offsets().log_end)).ok_or_else(reloaded);
+        };
+        let mut ops = match (std::mem::replace(&mut self.phase, Phase::Settled), self.target) {
+            (Phase::Start, _) => return Ok(write(Ops::new())),
+            (Phase::Settled, Target::End(offset)) => {
+                drop(inner);
+                self.phase = Phase::Planned(Box::new(log.plan(offset)?));
+                return Ok(Progress::GoesOn);
+            }
+            (Phase::Settled, Target::Empty(offset, reason)) => log.restart(&mut inner, offset, reason),
+            (Phase::Settled, Target::AfterRemote(start)) => {
+                let mut ops = log.restart(&mut inner, start.log_end, Reason::Tiered);
+                log.adopt_remote(start, &mut inner, &mut ops);
+                ops
+            }
+            (Phase::Planned(plan), _) => {
+                let permit = log.permit(plan.end..inner.log_end, Reason::Diverged);
+                log.apply(&mut inner, *plan, &permit)
+            }
+            (Phase::Applied(end), _) => return Ok(Progress::Finished(end)),
+        };
+        log.complete_truncation(&mut inner, &mut ops);
+        self.phase = Phase::Applied(inner.log_end);
+        Ok(write(ops))
+    }
+}
 
 /// Changes of a truncation.
 struct Plan {
@@ -45,31 +118,48 @@ impl Partition {
     /// # Errors
     /// When the store cannot be read or written. The log is unchanged then.
     pub fn truncate_to(self: &Arc<Self>, offset: Offset) -> Result<Offset, StorageError> {
-        self.preserve_from(offset)?;
-        let (permit, producers) = {
-            let mut inner = self.inner.lock();
-            if inner.is_deleted {
-                return Ok(inner.log_end);
+        self.truncate(Target::End(offset))
+    }
+
+    /// Runs all steps of a truncation, and returns the new log end offset.
+    pub(crate) fn truncate(self: &Arc<Self>, target: Target<'_>) -> Result<Offset, StorageError> {
+        self.preserve_from(match target {
+            Target::End(offset) | Target::Empty(offset, _) => offset,
+            Target::AfterRemote(start) => start.log_end,
+        })?;
+        let Some(mut truncation) = self.begin_truncation(target)? else { return Ok(self.offsets().log_end) };
+        loop {
+            match truncation.step()? {
+                Progress::Waits(stored) => stored()?,
+                Progress::GoesOn => {}
+                Progress::Finished(end) => return Ok(end),
             }
-            if offset >= inner.log_end {
+        }
+    }
+
+    /// Takes the turn for a truncation; `None` if there are no records to remove.
+    pub(crate) fn begin_truncation<'a>(
+        self: &Arc<Self>,
+        target: Target<'a>,
+    ) -> Result<Option<Truncation<'a>>, StorageError> {
+        let mut inner = self.inner.lock();
+        let target = match target {
+            _ if inner.is_deleted => return Ok(None),
+            Target::End(offset) if offset >= inner.log_end => {
                 self.remove_empty_epochs(&mut inner);
-                return Ok(inner.log_end);
+                return Ok(None);
             }
-            if offset < inner.local_start {
-                // The state of the producers at an offset in tiered storage is unknown, so the log starts over.
-                let offset = offset.min(inner.log_start);
-                drop(inner);
-                return self.restart_with(offset, Reason::Diverged, |_, _| {}).map(|()| offset);
+            // The state of the producers at an offset in tiered storage is unknown, so the log starts over.
+            Target::End(offset) if offset < inner.local_start => {
+                Target::Empty(offset.min(inner.log_start), Reason::Diverged)
             }
-            let producers = self.begin_truncation(&mut inner)?;
-            (self.permit(offset..inner.log_end, Reason::Diverged), producers)
+            Target::End(_) | Target::Empty(..) | Target::AfterRemote(_) => target,
         };
-        let result = self
-            .flush()
-            .and_then(|()| self.plan(offset, &producers))
-            .and_then(|plan| self.apply(plan, &permit));
-        self.inner.lock().is_truncating = false;
-        result
+        let turn = self.take_turn(&mut inner, Work::Truncation).ok_or_else(|| {
+            let busy = || StorageError::Write("the log is already being truncated".to_owned());
+            self.shared.store.failure().unwrap_or_else(busy)
+        })?;
+        Ok(Some(Truncation { turn, target, phase: Phase::Start }))
     }
 
     /// Removes leader epochs that started here without records. The current leader may not know them, and
@@ -90,25 +180,11 @@ impl Partition {
     /// # Errors
     /// When the store cannot be written.
     pub fn restart_log_at(self: &Arc<Self>, offset: Offset) -> Result<(), StorageError> {
-        self.restart_with(offset, self.reason_of_new_start(), |_, _| {})
+        self.truncate(Target::Empty(offset, self.reason_of_new_start())).map(drop)
     }
 
     fn reason_of_new_start(&self) -> Reason {
         if self.topic_id() == CLUSTER_METADATA_TOPIC_ID { Reason::Snapshot } else { Reason::LeaderLogStart }
-    }
-
-    /// Restarts the log, and applies `fill` to the empty state in the same write.
-    pub(crate) fn restart_with(
-        self: &Arc<Self>,
-        offset: Offset,
-        reason: Reason,
-        fill: impl FnOnce(&mut Inner, &mut Ops),
-    ) -> Result<(), StorageError> {
-        self.preserve_from(offset)?;
-        self.begin_truncation(&mut self.inner.lock())?;
-        let restarted = self.flush().and_then(|()| self.restart(offset, reason, fill));
-        self.inner.lock().is_truncating = false;
-        restarted
     }
 
     /// Removes records below a committed offset, for example because a snapshot contains them. Returns the
@@ -121,22 +197,10 @@ impl Partition {
         if before > inner.high_watermark {
             return Err(ErrorCode::OffsetOutOfRange.into());
         }
-        if before > inner.log_start && !inner.is_deleted && !inner.is_truncating {
+        if before > inner.log_start && self.accepts_changes(&inner) {
             drop(self.move_log_start(&mut inner, before, self.reason_of_new_start()));
         }
         Ok(inner.log_start)
-    }
-
-    fn begin_truncation(&self, inner: &mut Inner) -> Result<Producers, StorageError> {
-        if inner.is_truncating {
-            return Err(StorageError::Write("the log is already being truncated".to_owned()));
-        }
-        if let Some(failure) = self.shared.store.failure() {
-            return Err(failure);
-        }
-        inner.is_truncating = true;
-        inner.truncations += 1;
-        Ok(inner.producers.clone())
     }
 
     /// Waits for queued writes, because joined extents are unknown before.
@@ -144,7 +208,7 @@ impl Partition {
         self.shared.store.commit_blocking(Ops::new(), Durability::Process)
     }
 
-    fn plan(&self, to: Offset, producers: &Producers) -> Result<Plan, StorageError> {
+    fn plan(&self, to: Offset) -> Result<Plan, StorageError> {
         let mut ops = Ops::new();
         let (mut end, mut removed, mut affected) = (to, Vec::new(), HashSet::new());
         let (mut kept, mut cut_at) = (None, None);
@@ -174,7 +238,8 @@ impl Partition {
             }
         }
         let cut_at = cut_at.unwrap_or(to);
-        self.cut_extents(cut_at, kept.as_ref(), &mut ops);
+        let live = kept.as_ref().filter(|kept| !ends_below(&kept.bytes, self.local_start()));
+        self.cut_extents(cut_at, live, &mut ops);
         let last_entry = self.cut_time_index(cut_at, &mut ops)?;
         let kept_max = kept.as_ref().and_then(|kept| newest(&kept.bytes, Offset::MIN));
         let mut largest_timestamp = last_entry.map_or(TimestampMs::MIN, |(timestamp, _)| timestamp);
@@ -186,7 +251,7 @@ impl Partition {
             largest_timestamp = timestamp;
         }
         let active = self.segment_after(end, &removed, kept.as_ref(), last_entry)?;
-        let producers = self.rebuild(end, producers, affected)?;
+        let producers = self.rebuild(end, affected)?;
         Ok(Plan { end, ops, largest_timestamp, active, producers })
     }
 
@@ -301,14 +366,9 @@ impl Partition {
     }
 
     /// Reads backwards to restore the state of the producers whose batches are removed.
-    fn rebuild(
-        &self,
-        end: Offset,
-        producers: &Producers,
-        affected: HashSet<ProducerId>,
-    ) -> Result<Rebuilding, StorageError> {
+    fn rebuild(&self, end: Offset, affected: HashSet<ProducerId>) -> Result<Rebuilding, StorageError> {
         let local_start = self.local_start();
-        let mut rebuilding = producers.rebuilding(end, affected);
+        let mut rebuilding = self.inner.lock().producers.rebuilding(end, affected);
         let mut before = end;
         while before > local_start && !rebuilding.is_done() {
             let reader = self.shared.store.reader()?;
@@ -328,14 +388,10 @@ impl Partition {
         Ok(rebuilding)
     }
 
-    /// Applies the changes in memory and in the store.
-    fn apply(self: &Arc<Self>, plan: Plan, _: &Permit) -> Result<Offset, StorageError> {
+    /// Applies the changes in memory, and returns those for the store.
+    fn apply(&self, inner: &mut Inner, plan: Plan, _: &Permit) -> Ops {
         let Plan { end, mut ops, largest_timestamp, active, producers } = plan;
         let partition = self.id();
-        let mut inner = self.inner.lock();
-        if inner.is_deleted {
-            return Ok(end);
-        }
         while inner.closed.back().is_some_and(|segment| segment.base_offset >= active.base_offset) {
             if let Some(segment) = inner.closed.pop_back() {
                 ops.delete(&Key::Segment { partition, base_offset: segment.base_offset });
@@ -350,29 +406,20 @@ impl Partition {
             inner.cleaned_to = Some(end);
             ops.put(&Key::CleanerCheckpoint { partition }, end.to_be_bytes().to_vec());
         }
-        (inner.log_end, inner.stored_end) = (end, inner.stored_end.min(end));
+        (inner.log_end, inner.stored_end) = (end, end);
         // The log may have started within a removed batch.
         (inner.log_start, inner.local_start) = (inner.log_start.min(end), inner.local_start.min(end));
+        inner.trimmed_to = inner.trimmed_to.min(end);
         inner.copied_end = inner.copied_end.filter(|copied_end| *copied_end <= end);
         inner.high_watermark = inner.high_watermark.min(end);
-        inner.uncommitted_bytes = 0;
         self.tail.truncate(end);
-        self.write_truncation(inner, ops, end)?;
-        Ok(end)
+        ops
     }
 
-    fn restart(
-        self: &Arc<Self>,
-        offset: Offset,
-        reason: Reason,
-        fill: impl FnOnce(&mut Inner, &mut Ops),
-    ) -> Result<(), StorageError> {
+    /// Empties the log in memory, and returns the changes for the store.
+    fn restart(&self, inner: &mut Inner, offset: Offset, reason: Reason) -> Ops {
         let partition = self.id();
         let now_ms = self.shared.clock.now_ms();
-        let mut inner = self.inner.lock();
-        if inner.is_deleted {
-            return Ok(());
-        }
         let mut ops = Ops::new();
         delete_records(&mut ops, partition, &self.permit(inner.local_start..inner.log_end, reason));
         inner.epochs = Epochs::default();
@@ -382,38 +429,29 @@ impl Partition {
         (inner.cleaned_to, inner.largest_timestamp) = (None, TimestampMs::MIN);
         (inner.log_start, inner.log_end, inner.stored_end) = (offset, offset, offset);
         (inner.local_start, inner.copied_end, inner.high_watermark) = (offset, None, offset);
-        inner.uncommitted_bytes = 0;
-        fill(&mut inner, &mut ops);
+        inner.trimmed_to = offset;
         self.tail.clear();
         klamm_base::info!(partition = self.name(), offset, "log restarted");
-        self.write_truncation(inner, ops, offset)
+        ops
     }
 
-    fn write_truncation(
-        &self,
-        mut inner: parking_lot::MutexGuard<'_, Inner>,
-        mut ops: Ops,
-        end: Offset,
-    ) -> Result<(), StorageError> {
-        if self.stored_view_end()?.is_some_and(|covered| covered > end) {
-            // The coordinator's view contains removed records. The next leader rebuilds it.
+    /// It cannot fail, because the state in memory has changed already.
+    fn complete_truncation(&self, inner: &mut Inner, ops: &mut Ops) {
+        inner.truncations += 1;
+        inner.uncommitted_bytes = 0;
+        if !self.stored_view_end().is_ok_and(|covered| covered <= Some(inner.log_end)) {
+            // The coordinator's view may contain removed records. The next leader rebuilds it.
             ops.delete(&Key::CoordinatorView { partition: self.id() });
         }
         ops.put(&Key::PartitionState { partition: self.id() }, inner.state().encode());
         inner.wake();
-        let wait = self.shared.store.start_blocking_commit(ops, Durability::Process);
-        drop(inner);
-        wait()?;
-        let mut inner = self.inner.lock();
-        inner.stored_end = inner.stored_end.max(end.min(inner.log_end));
-        Ok(())
     }
 }
 
-/// Returns the largest timestamp in an extent, of batches from `from` on, and the first batch that has it.
+/// Returns the largest timestamp in an extent, of batches with records from `from` on, and the first batch that has it.
 fn newest(extent: &[u8], from: Offset) -> Option<(TimestampMs, Offset)> {
     let bytes = Bytes::copy_from_slice(extent);
-    let batches = BatchView::all(&bytes).map_while(Result::ok).filter(|batch| batch.base_offset() >= from);
+    let batches = BatchView::all(&bytes).map_while(Result::ok).filter(|batch| batch.last_offset() >= from);
     batches.fold(None, |newest, batch| later(newest, Some((batch.max_timestamp(), batch.base_offset()))))
 }
 

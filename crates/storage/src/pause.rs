@@ -16,6 +16,24 @@ impl WritePause {
     }
 }
 
+/// Lets a test take the writer's steps. The test calls the returned completions, in order.
+#[cfg(any(test, feature = "test-util"))]
+impl WritePause {
+    pub fn queued(&self) -> usize {
+        self.0.writer.queued_commits()
+    }
+
+    /// Writes all queued commits on this thread.
+    pub fn write_queued(&self) -> Vec<super::writer::Completion> {
+        self.0.writer.drain_paused(true)
+    }
+
+    /// Loses all queued commits.
+    pub fn discard_queued(&self) -> Vec<super::writer::Completion> {
+        self.0.writer.drain_paused(false)
+    }
+}
+
 impl Drop for WritePause {
     fn drop(&mut self) {
         self.0.writer.end_pause();

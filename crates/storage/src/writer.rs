@@ -47,7 +47,7 @@ const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 const BATCH_OVERHEAD_BYTES: usize = 64;
 const EXTENT_OVERHEAD_BYTES: usize = 112;
 
-type Completion = Box<dyn FnOnce(Result<(), StorageError>) + Send>;
+pub(crate) type Completion = Box<dyn FnOnce(Result<(), StorageError>) + Send>;
 
 struct Commit {
     ops: Ops,
@@ -196,6 +196,28 @@ impl Writer {
     pub(crate) fn end_pause(&self) {
         self.shared.queue.lock().pauses -= 1;
         self.shared.work.notify_one();
+    }
+
+    #[cfg(any(test, feature = "test-util"))]
+    pub(crate) fn queued_commits(&self) -> usize {
+        self.shared.queue.lock().commits.len()
+    }
+
+    /// Empties the queue of a paused writer, and returns the completions without calling them.
+    #[cfg(any(test, feature = "test-util"))]
+    pub(crate) fn drain_paused(&self, writes: bool) -> Vec<Completion> {
+        let mut queue = self.shared.queue.lock();
+        let take = |commit: &mut Commit| {
+            if !writes {
+                commit.ops.list.clear();
+            }
+            std::mem::replace(&mut commit.then, Box::new(|result| result.expect("the store works")))
+        };
+        let completions = queue.commits.iter_mut().map(take).collect();
+        while !queue.commits.is_empty() {
+            queue = write_round(&self.shared, queue);
+        }
+        completions
     }
 
     /// Takes room for records if the pacer admits them. After a failure it does, so that they get the error.

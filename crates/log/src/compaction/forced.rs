@@ -3,23 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::range::Dirtiness;
-use super::{InProgress, LogManager, Partition};
+use super::{LogManager, Partition, Scope};
 use klamm_base::types::{Offset, TimestampMs};
-use klamm_storage::{Durability, Key, Ops};
 
 /// Pause between two checks for replication, or for the end of another cleaning.
 const POLL: Duration = Duration::from_millis(2);
+const CHANGED: &str = "the log changed during compaction: try again";
 
 impl Partition {
     /// Closes the active segment if it has records. Returns the start of the active segment.
-    fn roll(&self, now_ms: TimestampMs) -> Offset {
+    pub(super) fn roll(&self, now_ms: TimestampMs) -> Offset {
         let mut inner = self.inner.lock();
-        if inner.active.base_offset < inner.log_end && !inner.is_truncating && !inner.is_deleted {
-            let (partition, mut ops) = (self.id(), Ops::new());
-            inner.roll(partition, now_ms, &mut ops);
-            ops.put(&Key::PartitionState { partition }, inner.state().encode());
-            drop(self.shared.store.commit(ops, Durability::Process));
+        if inner.active.base_offset < inner.log_end && self.accepts_changes(&inner) {
+            self.close_active_segment(&mut inner, now_ms);
         }
         inner.active.base_offset
     }
@@ -43,27 +39,30 @@ impl LogManager {
             tokio::time::sleep(POLL).await;
         }
         let end = partition.roll(clock.now_ms());
-        while partition.offsets().last_stable < end
-            || !self.cleaner.state.lock().in_progress.insert(partition.id())
-        {
+        while partition.offsets().last_stable < end {
             tokio::time::sleep(POLL).await;
         }
-        let _in_progress = InProgress { cleaner: &self.cleaner, id: partition.id() };
-        // The clean part is read again, as its tombstones may have expired.
-        let mut first_dirty = partition.offsets().log_start;
-        while first_dirty < end {
-            let range = Dirtiness { first_dirty, ..partition.dirtiness(clock.now_ms()) };
+        let mut scope = Scope::Whole;
+        loop {
+            let Some(pass) = self.cleaner.settings.load().pass(partition, scope) else {
+                if !partition.accepts_changes(&partition.inner.lock()) {
+                    return Err(CHANGED.to_owned());
+                }
+                tokio::time::sleep(POLL).await;
+                continue;
+            };
+            let range = pass.range;
+            if range.first_dirty >= end {
+                return Ok(());
+            }
             if range.first_uncleanable < end {
                 return Err("it has records newer than min.compaction.lag.ms: advance the clock".to_owned());
             }
-            let pass = self.cleaner.settings.load().pass(Arc::clone(partition), range);
             let stats = self.run_pass(pass).await.map_err(|error| error.to_string())?;
-            let cleaned_to = partition.inner.lock().cleaned_to;
-            first_dirty = stats
-                .and(cleaned_to)
-                .filter(|offset| *offset > first_dirty)
-                .ok_or("the log changed during compaction: try again")?;
+            if stats.is_none() || partition.inner.lock().cleaned_to <= Some(range.first_dirty) {
+                return Err(CHANGED.to_owned());
+            }
+            scope = Scope::Dirty;
         }
-        Ok(())
     }
 }

@@ -39,7 +39,7 @@ use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 
 use super::manager::LogManager;
-use super::partition::Partition;
+use super::partition::{Inner, Partition};
 use cleaner_throttle::CleanerThrottle;
 pub(crate) use filter::LastRecord;
 use klamm_base::error::StorageError;
@@ -48,8 +48,11 @@ use klamm_config::BrokerConfig;
 use klamm_storage::Purpose;
 use offset_map::MapBound;
 use output::OutputBounds;
-use pass::{Pass, PassSettings, PassState, PassStats};
+use pass::{Pass, PassSettings, PassState, PassStats, Scope};
 use range::{Dirtiness, LogView};
+
+/// Interval at which a throttled cleaning checks whether it is obsolete.
+const THROTTLED_CHECK_MS: i64 = 200;
 
 /// Settings of the cleaner (Kafka's `CleanerConfig`).
 #[derive(Clone, Debug, PartialEq)]
@@ -85,12 +88,12 @@ impl From<&BrokerConfig> for CleanerSettings {
 }
 
 impl CleanerSettings {
-    /// Creates a cleaning with one thread's share of the buffers.
-    fn pass(&self, partition: Arc<Partition>, range: Dirtiness) -> Pass {
+    /// Begins a cleaning with one thread's share of the buffers.
+    fn pass(&self, partition: &Arc<Partition>, scope: Scope) -> Option<Pass> {
         let threads = self.threads.max(1);
         let map = MapBound { bytes: self.dedupe_buffer_bytes / threads, load_factor: self.load_factor };
         let step_bytes = (self.io_buffer_bytes / threads).max(1);
-        Pass::new(partition, range, PassSettings { map, output: OutputBounds::default(), step_bytes })
+        Pass::begin(partition, scope, PassSettings { map, output: OutputBounds::default(), step_bytes })
     }
 }
 
@@ -140,7 +143,6 @@ pub struct Cleaner {
 
 #[derive(Default)]
 struct State {
-    in_progress: HashSet<PartitionId>,
     /// Logs that cannot be cleaned. They are skipped until the next start.
     uncleanable: HashSet<PartitionId>,
     dirtiest: f64,
@@ -166,11 +168,14 @@ impl Partition {
 
     /// Computes how dirty the log is.
     fn dirtiness(&self, now_ms: TimestampMs) -> Dirtiness {
-        let inner = self.inner.lock();
+        self.dirtiness_of(&self.inner.lock(), now_ms)
+    }
+
+    fn dirtiness_of(&self, inner: &Inner, now_ms: TimestampMs) -> Dirtiness {
         let offsets = inner.offsets();
-        let segments: Vec<_> = inner.closed.iter().copied().chain(std::iter::once(inner.active)).collect();
+        let segments: Vec<_> = inner.segments().map(|(segment, _)| *segment).collect();
         let log = LogView {
-            log_start: offsets.log_start,
+            log_start: inner.local_start,
             log_end: offsets.log_end,
             last_stable: offsets.last_stable,
             segments: &segments,
@@ -245,7 +250,7 @@ impl LogManager {
         }
     }
 
-    /// Selects the dirtiest log that needs a cleaning, and marks it as in progress.
+    /// Selects the dirtiest log that needs a cleaning, and begins that.
     fn dirtiest_log(&self, settings: &CleanerSettings) -> Option<Pass> {
         let clock = &self.shared().clock;
         let now_ms = clock.now_ms();
@@ -259,7 +264,10 @@ impl LogManager {
         for partition in self.all() {
             let id = partition.id();
             let config = partition.log_config();
-            if !config.compacts || state.in_progress.contains(&id) || state.uncleanable.contains(&id) {
+            if !config.compacts
+                || state.uncleanable.contains(&id)
+                || partition.inner.lock().owner.work().is_some()
+            {
                 continue;
             }
             let dirtiness = partition.dirtiness(now_ms);
@@ -270,14 +278,12 @@ impl LogManager {
                 chosen = Some((partition, dirtiness));
             }
         }
-        let (partition, dirtiness) = chosen?;
-        state.in_progress.insert(partition.id());
-        Some(settings.pass(partition, dirtiness))
+        drop(state);
+        settings.pass(&chosen?.0, Scope::Dirty)
     }
 
     async fn clean(&self, pass: Pass) {
         let partition = Arc::clone(pass.partition());
-        let _in_progress = InProgress { cleaner: &self.cleaner, id: partition.id() };
         let clock = self.shared().clock.pace();
         let began_ms = clock.steady_ms();
         match self.run_pass(pass).await {
@@ -319,7 +325,6 @@ impl LogManager {
             let step = step?;
             if let Some(stored) = step.committed {
                 stored.await.unwrap_or_else(|_| Err(StorageError::Write("it is closed".to_owned())))?;
-                pass.clear_caches();
             }
             match step.state {
                 PassState::GoesOn => {}
@@ -328,7 +333,9 @@ impl LogManager {
             }
             let rate = self.cleaner.settings.load().io_bytes_per_second_max;
             let free_at_ms = self.cleaner.throttle.lock().pass(step.bytes, rate, clock.steady_ms());
-            clock.sleep_until(free_at_ms).await;
+            while clock.steady_ms() < free_at_ms && !pass.is_obsolete() {
+                clock.sleep_until(free_at_ms.min(clock.steady_ms() + THROTTLED_CHECK_MS)).await;
+            }
         }
     }
 
@@ -341,18 +348,6 @@ impl LogManager {
         }
         state.deleted_bytes += stats.deleted_bytes;
         state.written_bytes += stats.written_bytes;
-    }
-}
-
-/// Guard that prevents a second cleaning of the same log.
-struct InProgress<'a> {
-    cleaner: &'a Cleaner,
-    id: PartitionId,
-}
-
-impl Drop for InProgress<'_> {
-    fn drop(&mut self) {
-        self.cleaner.state.lock().in_progress.remove(&self.id);
     }
 }
 

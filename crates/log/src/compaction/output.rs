@@ -32,8 +32,6 @@ pub(super) struct Output {
     partition: PartitionId,
     pub(super) bounds: OutputBounds,
     pub(super) ops: Ops,
-    /// First extent that was added.
-    pub(super) first: Option<Offset>,
     /// Base offsets of the new extents, in order.
     pub(super) extents: Vec<Offset>,
     /// Size of the new extents, and of the extents that they replace.
@@ -61,7 +59,6 @@ impl Output {
             partition,
             bounds,
             ops: Ops::new(),
-            first: None,
             extents: Vec::new(),
             written_bytes: 0,
             deleted_bytes: 0,
@@ -80,7 +77,6 @@ impl Output {
 
     /// Adds the remaining batches of an extent, in pieces. `size` is the original size of the extent.
     pub(super) fn take(&mut self, source: Offset, size: usize, batches: Vec<Bytes>, lost_something: bool) {
-        self.first.get_or_insert(source);
         self.read_extents += 1;
         self.read_bytes += size as u64;
         let bytes: usize = batches.iter().map(Bytes::len).sum();

@@ -5,12 +5,14 @@
 //! to time: new extents, and the updates of segments and of the time index, in one atomic write. The last
 //! commit stores how far the log is clean. After a crash between two commits the log is intact and partly
 //! cleaned, and is cleaned again.
+//!
+//! A cleaning has the log's [turn](crate::owner) throughout. It works on the log as it was at the beginning, wherever
+//! the log start has moved since.
 
 use std::hash::RandomState;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tokio::sync::oneshot;
 
 use super::filter::index;
 use super::offset_map::{MapBound, OffsetMap};
@@ -18,10 +20,12 @@ use super::output::OutputBounds;
 use super::range::Dirtiness;
 use super::rewrite::{Commit, Rewrite};
 use super::transactions::Transactions;
+use crate::owner::{Stored, Turn, Work};
 use crate::partition::Partition;
 use klamm_base::error::StorageError;
 use klamm_base::types::Offset;
 use klamm_protocol::batch::BatchView;
+use klamm_storage::{Ops, Purpose};
 
 /// Statistics of a cleaning.
 #[derive(Clone, Copy, Debug, Default)]
@@ -56,7 +60,7 @@ pub(super) struct Step {
     /// Number of bytes that were read and written.
     pub(super) bytes: u64,
     /// Write that must complete before the next step.
-    pub(super) committed: Option<oneshot::Receiver<Result<(), StorageError>>>,
+    pub(super) committed: Option<Stored>,
     pub(super) state: PassState,
 }
 
@@ -66,23 +70,32 @@ pub(super) enum PassState {
     GoesOn,
     /// The log is clean up to the end of the range.
     Finished,
-    /// The log changed so that the cleaning is useless: it was deleted, is no longer compacted, or its start
-    /// moved into the range that is being rewritten.
+    /// See [`Pass::is_obsolete`].
     Obsolete,
 }
 
+/// Part of the log whose keys a cleaning collects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Scope {
+    Dirty,
+    /// Also the clean part, whose tombstones may have expired.
+    Whole,
+}
+
 pub(super) struct Pass {
-    partition: Arc<Partition>,
+    turn: Arc<Turn>,
     settings: PassSettings,
-    range: Dirtiness,
-    /// Log start and number of truncations at the beginning.
-    began: (Offset, u32),
+    pub(super) range: Dirtiness,
+    /// Local start at the beginning.
+    start: Offset,
     phase: Phase,
     pub(super) stats: PassStats,
 }
 
 enum Phase {
     Start,
+    /// The writes that were queued at the start are stored.
+    Settled,
     /// Collects keys, from the extent after `last_read` on.
     Index {
         last_read: Option<Offset>,
@@ -94,22 +107,31 @@ enum Phase {
 }
 
 impl Pass {
-    pub(super) fn new(partition: Arc<Partition>, range: Dirtiness, settings: PassSettings) -> Self {
-        let began = {
-            let inner = partition.inner.lock();
-            (inner.log_start, inner.truncations)
-        };
-        Self { partition, settings, range, began, phase: Phase::Start, stats: PassStats::default() }
+    /// Takes the log's turn for a cleaning; `None` if it is not available.
+    pub(super) fn begin(partition: &Arc<Partition>, scope: Scope, settings: PassSettings) -> Option<Self> {
+        let now_ms = partition.clock().now_ms();
+        let mut inner = partition.inner.lock();
+        let (mut range, start) = (partition.dirtiness_of(&inner, now_ms), inner.local_start);
+        if scope == Scope::Whole {
+            range.first_dirty = start;
+        }
+        let turn = Arc::new(partition.take_turn(&mut inner, Work::Cleaning)?);
+        let phase = if range.first_dirty < range.first_uncleanable { Phase::Start } else { Phase::Over };
+        Some(Self { turn, settings, range, start, phase, stats: PassStats::default() })
     }
 
     /// Returns the log that is cleaned.
     pub(super) fn partition(&self) -> &Arc<Partition> {
-        &self.partition
+        self.turn.partition()
     }
 
-    /// Clears the cached batches of the log, so that consumers see the compacted ones, as with Kafka.
-    pub(super) fn clear_caches(&self) {
-        self.partition.tail.remove_below(self.range.first_uncleanable);
+    /// True if the turn was revoked, the log is no longer compacted, or a full disk needs the space of records that were
+    /// deleted during the cleaning.
+    pub(super) fn is_obsolete(&self) -> bool {
+        let Some(start) = self.turn.lock().map(|inner| inner.local_start) else { return true };
+        let partition = self.partition();
+        !partition.log_config().compacts
+            || (start > self.start && partition.shared.store.refusal(Purpose::Records).is_some())
     }
 
     /// Does a small part of the work.
@@ -118,18 +140,26 @@ impl Pass {
     /// When the log cannot be read or has invalid batches.
     pub(super) fn step(&mut self) -> Result<Step, StorageError> {
         match std::mem::replace(&mut self.phase, Phase::Over) {
-            Phase::Start => self.start(),
+            _ if self.is_obsolete() => Ok(Step { bytes: 0, committed: None, state: PassState::Obsolete }),
+            Phase::Start => self.settle(),
+            Phase::Settled => self.start_index(),
             Phase::Index { last_read, map, transactions } => self.index(last_read, map, transactions),
             Phase::Rewrite(rewrite) => self.rewrite(rewrite),
             Phase::Over => Ok(Step { bytes: 0, committed: None, state: PassState::Finished }),
         }
     }
 
-    fn start(&mut self) -> Result<Step, StorageError> {
-        self.partition.delete_view_unless_leader()?;
+    fn settle(&mut self) -> Result<Step, StorageError> {
+        self.partition().delete_view_unless_leader()?;
+        self.phase = Phase::Settled;
+        let committed = self.turn.lock().map(|mut inner| self.turn.commit(&mut inner, Ops::new()));
+        Ok(Step { bytes: 0, committed, state: PassState::GoesOn })
+    }
+
+    fn start_index(&mut self) -> Result<Step, StorageError> {
         let Dirtiness { first_dirty, first_uncleanable, .. } = self.range;
         let map = OffsetMap::new(self.settings.map, [RandomState::new(), RandomState::new()]);
-        let aborted = self.partition.aborted_transactions(first_dirty, first_uncleanable)?;
+        let aborted = self.partition().aborted_transactions(first_dirty, first_uncleanable)?;
         self.index(None, map, Box::new(Transactions::new(aborted)))
     }
 
@@ -140,10 +170,10 @@ impl Pass {
         mut transactions: Box<Transactions>,
     ) -> Result<Step, StorageError> {
         let Dirtiness { first_dirty, first_uncleanable: end, .. } = self.range;
-        let reader = self.partition.shared.store.reader()?;
+        let reader = self.partition().shared.store.reader()?;
         let mut extents = match last_read {
-            None => reader.extents(self.partition.id(), first_dirty),
-            Some(last) => reader.extents_after(self.partition.id(), last),
+            None => reader.extents(self.partition().id(), first_dirty),
+            Some(last) => reader.extents_after(self.partition().id(), last),
         };
         let mut last_read = last_read;
         let mut bytes = 0;
@@ -180,14 +210,14 @@ impl Pass {
     /// Starts to rewrite the log when all keys are known.
     fn start_rewrite(&self, map: OffsetMap) -> Result<Rewrite, StorageError> {
         let upper_bound = self.range.first_uncleanable;
-        Rewrite::new(&self.partition, map, upper_bound, self.began, self.settings.output)
+        Rewrite::new(self.partition(), map, self.start..upper_bound, self.settings.output)
     }
 
     fn rewrite(&mut self, mut rewrite: Box<Rewrite>) -> Result<Step, StorageError> {
-        let bytes = rewrite.read(&self.partition, self.settings.step_bytes, &mut self.stats)?;
+        let bytes = rewrite.read(self.turn.partition(), self.settings.step_bytes, &mut self.stats)?;
         let mut step = Step { bytes, committed: None, state: PassState::GoesOn };
         if rewrite.wants_commit() {
-            match rewrite.commit(&self.partition, &mut self.stats)? {
+            match rewrite.commit(&self.turn, &mut self.stats)? {
                 Commit::Obsolete => step.state = PassState::Obsolete,
                 Commit::Nothing => {}
                 Commit::Queued { bytes, stored } => {

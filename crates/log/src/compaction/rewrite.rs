@@ -1,9 +1,9 @@
 //! Second half of a cleaning: replaces the log's extents by filtered ones, in several commits.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tokio::sync::oneshot;
 
 use super::filter::{Filter, Kept};
 use super::offset_map::OffsetMap;
@@ -12,6 +12,7 @@ use super::pass::{PassStats, damaged};
 use super::range::group_length;
 use super::time_index;
 use super::transactions::Transactions;
+use crate::owner::{Stored, Turn};
 use crate::partition::{Inner, Partition};
 use crate::removal::{Permit, Reason};
 use crate::state::Segment;
@@ -38,25 +39,22 @@ pub(super) enum Commit {
     /// There was nothing to write.
     Nothing,
     /// The write is queued, with this size.
-    Queued { bytes: u64, stored: oneshot::Receiver<Result<(), StorageError>> },
-    /// The log has changed, and nothing was written.
+    Queued { bytes: u64, stored: Stored },
+    /// The turn was revoked or the log is no longer compacted, and nothing was written.
     Obsolete,
 }
 
 pub(super) struct Rewrite {
     filter: Filter,
-    permit: Permit,
+    _permit: Permit,
     /// Offset up to which the log will be clean.
     clean_to: Offset,
-    /// Start of the first segment, and end of the last one that is rewritten.
-    first: Offset,
+    /// Local start when the cleaning began, and end of the last segment that is rewritten.
+    start: Offset,
     end: Offset,
     work: Vec<Work>,
     /// Number of segments that were committed completely.
     committed: usize,
-    /// Log start and number of truncations when the cleaning began.
-    log_start: Offset,
-    truncations: u32,
     /// Base offset of the last extent that was read, before it was rewritten.
     last_read: Option<Offset>,
     /// Last offset of that extent.
@@ -73,8 +71,7 @@ impl Rewrite {
     pub(super) fn new(
         partition: &Partition,
         map: OffsetMap,
-        upper_bound: Offset,
-        (log_start, truncations): (Offset, u32),
+        Range { start, end: upper_bound }: Range<Offset>,
         bounds: OutputBounds,
     ) -> Result<Self, StorageError> {
         let config = partition.log_config();
@@ -88,11 +85,10 @@ impl Rewrite {
             .collect();
         let (last_records, is_fully_replicated) = (inner.producers.last_records(), inner.is_fully_replicated);
         drop(inner);
-        let first = segments.first().map_or(clean_to, |(segment, _)| segment.base_offset);
         let end = segments.last().map_or(clean_to, |(_, end)| *end);
         let filter = Filter {
             map,
-            transactions: Transactions::new(partition.aborted_transactions(first, end)?),
+            transactions: Transactions::new(partition.aborted_transactions(start, end)?),
             last_records,
             upper_bound,
             now_ms: partition.shared.clock.now_ms(),
@@ -101,17 +97,15 @@ impl Rewrite {
         };
         Ok(Self {
             filter,
-            permit: partition.permit(first..end, Reason::Compaction),
+            _permit: partition.permit(start..end, Reason::Compaction),
             clean_to,
-            first,
+            start,
             end,
             work: work(&segments, config.segment_bytes),
             committed: 0,
-            log_start,
-            truncations,
             last_read: None,
-            read_to: first,
-            seen_to: first,
+            read_to: start,
+            seen_to: start,
             is_over: false,
             index_from: TimestampMs::MIN,
             output: Output::new(partition.id(), bounds),
@@ -138,7 +132,7 @@ impl Rewrite {
         let reader = partition.shared.store.reader()?;
         // A rewritten extent starts at one of its own batches, and so below the end of what was read.
         let mut extents = match self.last_read {
-            None => reader.extents(partition.id(), self.first),
+            None => reader.extents(partition.id(), self.start),
             Some(_) => reader.extents_after(partition.id(), self.read_to),
         };
         let mut bytes = 0;
@@ -184,11 +178,9 @@ impl Rewrite {
             return Ok(Kept::Same);
         }
         self.seen_to = self.seen_to.max(batch.last_offset() + 1);
-        // A replica whose log starts inside a batch has that batch in its first segment, so the last offset decides.
-        if batch.last_offset() < self.first {
-            // Below the log start there are only leftovers in an extent that also has live batches.
-            let is_needed = batch.last_offset() >= self.log_start;
-            return Ok(if is_needed { Kept::Same } else { Kept::Nothing });
+        // The first extent may have deleted batches, and the log may start inside a batch.
+        if batch.last_offset() < self.start {
+            return Ok(Kept::Nothing);
         }
         let filtered = self.filter.filter(batch).map_err(damaged)?;
         stats.read_bytes += batch.len() as u64;
@@ -213,11 +205,8 @@ impl Rewrite {
     }
 
     /// Queues the changes since the last commit.
-    pub(super) fn commit(
-        &mut self,
-        partition: &Arc<Partition>,
-        stats: &mut PassStats,
-    ) -> Result<Commit, StorageError> {
+    pub(super) fn commit(&mut self, turn: &Arc<Turn>, stats: &mut PassStats) -> Result<Commit, StorageError> {
+        let partition = turn.partition();
         self.output.flush();
         let next = Output::new(partition.id(), self.output.bounds);
         let mut output = std::mem::replace(&mut self.output, next);
@@ -233,28 +222,21 @@ impl Rewrite {
         if ops.is_empty() && !self.is_over {
             return Ok(Commit::Nothing);
         }
-        let mut inner = partition.inner.lock();
+        let Some(mut inner) = turn.lock().filter(|_| partition.log_config().compacts) else {
+            return Ok(Commit::Obsolete);
+        };
         if let Some(refusal) = partition.shared.store.refusal(Purpose::State) {
             return Err(refusal);
         }
-        let start_has_moved =
-            inner.log_start > self.log_start && output.first.is_some_and(|first| first < inner.log_start);
-        let end_has_moved = inner.is_truncating || inner.truncations != self.truncations;
-        if inner.is_deleted || start_has_moved || end_has_moved || !partition.log_config().compacts {
-            return Ok(Commit::Obsolete);
-        }
-        if !self.count_segments(&mut inner, partition.id(), &mut ops) {
-            return Ok(Commit::Obsolete);
-        }
+        self.count_segments(&mut inner, partition.id(), &mut ops);
         if self.is_over {
             inner.cleaned_to = Some(self.clean_to);
             let key = Key::CleanerCheckpoint { partition: partition.id() };
             ops.put(&key, self.clean_to.to_be_bytes().to_vec());
         }
-        inner.rewriting = output.first.zip(self.last_read);
-        let stored = partition.commit_rewrite(ops, &self.permit);
-        drop(inner);
-        Ok(Commit::Queued { bytes, stored })
+        // Consumers see the compacted batches, as with Kafka.
+        partition.tail.remove_below(self.end);
+        Ok(Commit::Queued { bytes, stored: turn.commit(&mut inner, ops) })
     }
 
     /// Removes entries of the time index that are no longer needed.
@@ -288,8 +270,8 @@ impl Rewrite {
         Ok(())
     }
 
-    /// Updates the log's segments. Returns false if one of them no longer exists.
-    fn count_segments(&mut self, inner: &mut Inner, partition: PartitionId, ops: &mut Ops) -> bool {
+    /// Updates the log's segments.
+    fn count_segments(&mut self, inner: &mut Inner, partition: PartitionId, ops: &mut Ops) {
         let mut group_start = self.committed;
         while group_start > 0 && self.work[group_start - 1].joins_next {
             group_start -= 1;
@@ -300,10 +282,7 @@ impl Rewrite {
             if !is_whole && work.change_bytes == 0 {
                 break;
             }
-            let Ok(place) = inner.closed.binary_search_by_key(&work.base_offset, |other| other.base_offset)
-            else {
-                return false;
-            };
+            let place = inner.closed.partition_point(|other| other.base_offset < work.base_offset);
             let segment = &mut inner.closed[place];
             if is_whole {
                 *segment =
@@ -323,11 +302,10 @@ impl Rewrite {
                 group_start = at + 1;
             }
         }
-        true
     }
 }
 
-/// Merges the closed segments from `first` to `end`, as far as they still exist.
+/// Merges the closed segments from `first` to `end`.
 fn join(inner: &mut Inner, first: Offset, end: Offset, partition: PartitionId, ops: &mut Ops) {
     let from = inner.closed.partition_point(|segment| segment.base_offset < first);
     let to = inner.closed.partition_point(|segment| segment.base_offset < end);
@@ -377,12 +355,12 @@ fn signed(bytes: u64) -> i64 {
 struct Pieces {
     pieces: Vec<Bytes>,
     /// Unchanged range of the extent that is not in `pieces` yet.
-    same: Option<std::ops::Range<usize>>,
+    same: Option<Range<usize>>,
     lost_something: bool,
 }
 
 impl Pieces {
-    fn add(&mut self, extent: &Bytes, place: std::ops::Range<usize>, kept: Kept) {
+    fn add(&mut self, extent: &Bytes, place: Range<usize>, kept: Kept) {
         match kept {
             Kept::Same => {
                 let start = self.same.take().map_or(place.start, |same| same.start);

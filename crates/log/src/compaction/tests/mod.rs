@@ -1,6 +1,8 @@
 //! Complete cleanings of complete logs.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod deletions;
+mod interleavings;
 mod model;
 mod start_inside_batch;
 

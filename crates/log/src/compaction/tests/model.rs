@@ -98,7 +98,6 @@ struct Counts {
     steps: Cell<u64>,
     cleanings: Cell<u64>,
     crashes: Cell<u64>,
-    obsolete: Cell<u64>,
     removed: Cell<u64>,
 }
 
@@ -259,7 +258,7 @@ impl Run<'_> {
             OutputBounds { extent_bytes, written_bytes: bytes, read_bytes: 3 * bytes, read_extents: 5 };
         let map = MapBound { bytes: keys_max * offset_map::ENTRY_BYTES, load_factor: 1.0 };
         let settings = PassSettings { map, output: bounds, step_bytes: 150 };
-        let mut pass = Pass::new(Arc::clone(&partition), dirtiness, settings);
+        let mut pass = Pass::begin(&partition, Scope::Dirty, settings).unwrap();
         let mut steps = 0;
         let state = loop {
             let step = pass.step().unwrap();
@@ -273,7 +272,6 @@ impl Run<'_> {
             }
             if let Some(stored) = step.committed {
                 stored.await.unwrap().unwrap();
-                pass.clear_caches();
             }
             if crashes || step.state != PassState::GoesOn {
                 break step.state;
@@ -283,7 +281,7 @@ impl Run<'_> {
         drop((pass, partition));
         match state {
             PassState::Finished => count(&self.counts.cleanings, 1),
-            PassState::Obsolete => count(&self.counts.obsolete, 1),
+            PassState::Obsolete => panic!("a deletion has cancelled the cleaning"),
             PassState::GoesOn => {
                 count(&self.counts.crashes, 1);
                 self.world.reopen();
@@ -530,13 +528,12 @@ fn run(deletes: bool, cases: u32) {
         });
         Ok(())
     });
-    let Counts { steps, cleanings, crashes, obsolete, removed } = &counts;
+    let Counts { steps, cleanings, crashes, removed } = &counts;
     eprintln!(
-        "{} steps, {} cleanings, {} crashes, {} cancelled, {} records removed",
+        "{} steps, {} cleanings, {} crashes, {} records removed",
         steps.get(),
         cleanings.get(),
         crashes.get(),
-        obsolete.get(),
         removed.get()
     );
     result.unwrap();
