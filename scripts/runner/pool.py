@@ -69,6 +69,10 @@ class Pool:
     def log(self, job: Job) -> Path:
         return self.logs / f"{job.test.name.replace('::', '.')}.log"
 
+    def bug_file(self, job: Job) -> Path:
+        """File in which any broker of the test reports a bug that its clients would hide by retrying."""
+        return self.log(job).with_suffix(".bug").absolute()
+
     def start(self, job: Job) -> subprocess.Popen[bytes]:
         # timeout(1) also creates the process group. SIGINT lets pytest stop the servers of its fixtures.
         command = ["timeout", "--signal=INT", "--kill-after=10", str(self.timeout(job)), *job.test.command]
@@ -76,13 +80,15 @@ class Pool:
             return subprocess.Popen(
                 command,
                 cwd=job.test.directory,
-                env=self.environment(job),
+                env={**self.environment(job), "TEST_RUNNER_BUG_FILE": str(self.bug_file(job))},
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=None if self.is_live else log,
             )
 
     def failure(self, job: Job, code: int) -> str | None:
+        if self.bug_file(job).exists():
+            return f"a broker reported: {self.bug_file(job).read_text()}"
         if code == TIMED_OUT:
             return f"timed out after {self.timeout(job):g} s"
         if code != 0:

@@ -55,6 +55,10 @@ class Running(unittest.TestCase):
         found = self.failures(PASS, f"{PASS}; exit 101", "true", "echo 'ok. 0 passed; 0 failed'")
         self.assertEqual(found, [None, "exit code 101", "exited without a result", "exited without a result"])
 
+    def test_a_bug_that_a_broker_reports_fails_only_its_test(self) -> None:
+        found = self.failures(f'printf bug > "$TEST_RUNNER_BUG_FILE"; {PASS}', PASS)
+        self.assertEqual(found, ["a broker reported: bug", None])
+
     def test_a_hanging_test_times_out(self) -> None:
         self.assertEqual(self.failures("cat fifo", timeout=0.05), ["timed out after 0.05 s"])
 

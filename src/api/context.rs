@@ -8,6 +8,7 @@ use tokio_util::sync::CancellationToken;
 use super::connection::Connection;
 use super::metered::Metered;
 use super::permissions::Checks;
+use super::unencodable::Unencodable;
 use crate::node::BrokerHandles;
 use klamm_base::error::ErrorCode;
 
@@ -71,9 +72,18 @@ pub(crate) enum Disconnect {
     /// Failure of a request without a response: closing the connection is the only way to report it.
     FailedUnanswered(String),
     /// The response cannot be encoded in the requested version: a bug in klamm.
-    Unencodable(String),
+    Unencodable(Unencodable),
+    /// The handler has not checked a permission that the client lacks.
+    Withheld(String),
     /// A test wanted it.
     Injected,
+}
+
+impl Disconnect {
+    /// Reports a response that cannot be encoded.
+    pub(super) fn unencodable(reason: impl fmt::Display) -> Self {
+        Self::Unencodable(Unencodable::report(&reason.to_string()))
+    }
 }
 
 impl fmt::Display for Disconnect {
@@ -81,7 +91,8 @@ impl fmt::Display for Disconnect {
         match self {
             Self::Malformed(reason) => write!(f, "{reason}"),
             Self::FailedUnanswered(reason) => write!(f, "request without response failed: {reason}"),
-            Self::Unencodable(reason) => write!(f, "cannot encode response: {reason}"),
+            Self::Unencodable(reason) => write!(f, "{reason}"),
+            Self::Withheld(reason) => write!(f, "response withheld: {reason}"),
             Self::Injected => f.write_str("disconnected by a fault rule of the lab"),
         }
     }

@@ -27,7 +27,7 @@ pub(super) fn start(request: Request, context: Context, serve: Serve) -> Running
             Ok(response) => {
                 super::note_forwarded(&context, &request.header, response.clone());
                 let length = u32::try_from(response.len())
-                    .map_err(|_| Disconnect::Unencodable(format!("{} bytes", response.len())))?;
+                    .map_err(|_| Disconnect::unencodable(format!("{} bytes", response.len())))?;
                 let length = Bytes::copy_from_slice(&length.to_be_bytes());
                 Ok(Some(Encoded::from_pieces(vec![length, response])))
             }

@@ -56,7 +56,7 @@ impl Guard {
             missing.map_or(Ok(response), |requirement| {
                 let (api, principal) = (self.0.api, self.0.connection.principal());
                 let reason = format!("{api} was not checked for {requirement}, which {principal} lacks");
-                Err(Disconnect::Unencodable(reason))
+                Err(Disconnect::Withheld(reason))
             })
         })
     }

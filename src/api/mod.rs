@@ -38,6 +38,7 @@ mod text;
 mod throttle;
 mod tls_configs;
 mod transactional;
+mod unencodable;
 
 use bytes::Bytes;
 

@@ -37,7 +37,7 @@ impl Encoded {
     /// A field is set that the version does not support, or the response is too large for a frame.
     pub(crate) fn response(header: &RequestHeader, response: &impl Response) -> Result<Self, Disconnect> {
         let (key, version) = (header.api_key, header.api_version);
-        let failed = |reason: String| Disconnect::Unencodable(format!("api key {key}: {reason}"));
+        let failed = |reason: String| Disconnect::unencodable(format!("api key {key}: {reason}"));
         let body_bytes = response.size(version).map_err(|error| failed(error.to_string()))?;
         let bytes = response_header_size(key, version) + body_bytes;
         let length = i32::try_from(bytes).map_err(|_| failed(format!("{bytes} bytes")))?;

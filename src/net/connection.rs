@@ -152,9 +152,10 @@ impl From<Disconnect> for Failure {
     fn from(reason: Disconnect) -> Self {
         match reason {
             Disconnect::Malformed(reason) => Self::Protocol(reason),
-            Disconnect::FailedUnanswered(_) | Disconnect::Unencodable(_) | Disconnect::Injected => {
-                Self::Unanswered(reason)
-            }
+            Disconnect::FailedUnanswered(_)
+            | Disconnect::Unencodable(_)
+            | Disconnect::Withheld(_)
+            | Disconnect::Injected => Self::Unanswered(reason),
         }
     }
 }

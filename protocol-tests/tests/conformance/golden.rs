@@ -216,3 +216,29 @@ fn every_advertised_version_is_tested() {
         assert!(first_is_tested && api.max == *versions.end(), "{} {versions:?}", api.name);
     }
 }
+
+/// No sample shows this flag, as each has only the fields of its own version.
+#[test]
+fn fields_that_kafka_may_drop_are_declared_ignorable() {
+    let kafka: Vec<_> = include_str!("../../golden/ignorable.txt").lines().collect();
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/protocol/src/messages");
+    let mut count = 0;
+    for path in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+        let (api, text) = (path.file_stem().unwrap().display(), std::fs::read_to_string(&path).unwrap());
+        let mut side = "";
+        for line in text.lines().map(str::trim).filter(|line| !line.starts_with("//")) {
+            // Nested structs follow their message, and do not all have Kafka's names.
+            if let Some((message, _)) = line.split_once(", versions ") {
+                side = if message.ends_with("Request") { "request" } else { "response" };
+            } else if let Some((field, rest)) = line.split_once(": ")
+                && let Some((_, properties)) = rest.split_once(" [")
+                && properties.starts_with(|first: char| first.is_ascii_digit())
+            {
+                let name = format!("{api} {side} {field}");
+                assert!(properties.contains("ignorable") || !kafka.contains(&&*name), "{name}");
+                count += 1;
+            }
+        }
+    }
+    assert!(count > 30, "only {count} fields have versions");
+}

@@ -391,6 +391,23 @@ async fn fetch(
 }
 
 #[tokio::test]
+async fn an_offset_with_a_leader_epoch_is_fetched_in_every_version() {
+    let server = Server::start().await;
+    let mut client = coordinator(&server).await;
+    let topic = client.create_topic(2, &[]).await;
+    let member = Member::new(&unique("group"));
+    let mut request = commit_request(9, &member, &topic, 5);
+    request.topics[0].partitions[0].committed_leader_epoch = 0;
+    assert_eq!(only_code(&client.call(9, &request).await), 0);
+    for version in 1..=10 {
+        let found = &fetch(&mut client, version, &member.group_id, Some(&topic)).await[0];
+        let epoch = if version >= 5 { 0 } else { -1 };
+        assert_eq!((found.committed_offset, found.committed_leader_epoch), (5, epoch), "version {version}");
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn a_missing_committed_offset_is_no_error() {
     let server = Server::start().await;
     let mut client = coordinator(&server).await;

@@ -270,17 +270,16 @@ fn without_session(request: Request) -> Result<Result<Request, Encoded>, Disconn
 
 fn encode(body: &impl klamm_protocol::messages::Body, version: i16) -> Result<Bytes, Disconnect> {
     let mut bytes = BytesMut::new();
-    body.encode(&mut bytes, version).map_err(|error| Disconnect::Unencodable(error.to_string()))?;
+    body.encode(&mut bytes, version).map_err(|error| Disconnect::Malformed(error.to_string()))?;
     Ok(bytes.freeze())
 }
 
 /// Decodes a response of this broker.
 fn decoded<R: Faulty>(header: &RequestHeader, response: Encoded) -> Result<R::Response, Disconnect> {
-    let unreadable = |reason: String| Disconnect::Unencodable(reason);
     let mut frame = response.into_frame()?;
     decode_response_header(&mut frame, header.api_key, header.api_version)
-        .map_err(|error| unreadable(error.to_string()))?;
-    R::Response::decode(&mut frame, header.api_version).map_err(|error| unreadable(error.to_string()))
+        .map_err(Disconnect::unencodable)?;
+    R::Response::decode(&mut frame, header.api_version).map_err(Disconnect::unencodable)
 }
 
 /// Asks the rules about the partitions that have records in a fetch response. Changes a byte of those that a rule is

@@ -56,7 +56,7 @@ schema! {
         partition_index: i32,
         committed_offset: i64,
         /// Leader epoch that was committed with the offset, or -1.
-        committed_leader_epoch: i32 [5..] = -1,
+        committed_leader_epoch: i32 [5.., ignorable] = -1,
         /// Metadata of the client.
         metadata: Option<String>,
         error_code: i16,

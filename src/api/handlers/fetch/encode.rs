@@ -25,7 +25,7 @@ pub(super) fn response(header: &RequestHeader, answer: &Answer) -> Result<Encode
     let mut out = Writer::new(header.api_version, answer);
     encode_response_header(&mut out.bytes, header.api_key, header.api_version, header.correlation_id);
     out.body(answer);
-    out.finish().ok_or_else(|| Disconnect::Unencodable("Fetch response of more than 2 GiB".to_owned()))
+    out.finish().ok_or_else(|| Disconnect::unencodable("Fetch response of more than 2 GiB"))
 }
 
 /// Encoded bytes, and records with their positions in between.

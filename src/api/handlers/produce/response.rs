@@ -33,7 +33,7 @@ pub(super) fn encode(
     // The node endpoints are in the tags after the throttle time.
     let size = |response: &ProduceResponse| {
         let size = response.size(header.api_version);
-        size.map_err(|error| Disconnect::Unencodable(error.to_string()))
+        size.map_err(Disconnect::unencodable)
     };
     let with_endpoints = size(&response)?;
     response.node_endpoints.clear();
