@@ -25,6 +25,7 @@ use super::controller::{
 use super::follow::{FirstImage, Follow, Progress, blocking};
 use super::image::{Delta, Endpoint, Image};
 use super::loader::Loader;
+use super::own_epoch::OwnEpoch;
 use super::publisher::{ImageListener, Publisher, ReplicaListener, TopicConfigs};
 use super::snapshot::Due;
 use super::start::{BootState, Node, log_config, quorum_config};
@@ -289,7 +290,7 @@ impl Metadata {
         });
         if leads_alone {
             metadata.loaded().await?;
-            let own = metadata.image().brokers.get(&key.id).map(|broker| broker.epoch);
+            let own = metadata.own_epoch().map(OwnEpoch::get);
             if let Some(epoch) = own.filter(|_| !metadata.boot.kept_everything()) {
                 metadata.remember_registration(epoch).await?;
             }
@@ -366,6 +367,12 @@ impl Metadata {
     /// Random id of this process, with which the node registers.
     pub fn incarnation_id(&self) -> Uuid {
         self.registration.incarnation_id
+    }
+
+    /// Broker epoch of this process; `None` while the image lacks its registration.
+    #[doc(hidden)]
+    pub fn own_epoch(&self) -> Option<OwnEpoch> {
+        OwnEpoch::in_image(&self.image(), self.node_id(), self.incarnation_id())
     }
 
     /// Leader of the quorum, if known.
@@ -540,13 +547,9 @@ impl Metadata {
     /// # Errors
     /// Returns an error if the records cannot be committed.
     pub async fn allocate_producer_ids(&self) -> Result<Range<ProducerId>, ApiError> {
-        let now_ms = self.clock.now_ms();
-        self.decide(move |context| {
-            let id = context.settings.node_id;
-            let epoch = context.image.brokers.get(&id).map_or(-1, |broker| broker.epoch);
-            producer_ids::allocate(context, id, epoch, now_ms)
-        })
-        .await?
+        let (id, now_ms) = (self.node_id(), self.clock.now_ms());
+        let epoch = self.own_epoch().ok_or(ErrorCode::StaleBrokerEpoch)?;
+        self.decide(move |context| producer_ids::allocate(context, id, epoch.get(), now_ms)).await?
     }
 
     /// Resumes from an earlier state of the cluster, whose clients know later facts.
@@ -574,10 +577,7 @@ impl Metadata {
         self.quorum.shutdown().await;
         // Ends with the last publication.
         let _ = self.shared.wait_until_applied(Offset::MAX).await;
-        let image = self.image();
-        let own = image.brokers.get(&self.node_id());
-        let own = own.filter(|broker| broker.incarnation_id == self.incarnation_id());
-        if let Err(error) = self.boot.close(&self.store, own.map(|broker| broker.epoch)).await {
+        if let Err(error) = self.boot.close(&self.store, self.own_epoch().map(OwnEpoch::get)).await {
             klamm_base::warn!(%error, "cannot mark the shutdown as clean");
         }
         // Some listeners refer to this value, which would keep the store and its directory open.

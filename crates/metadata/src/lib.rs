@@ -4,7 +4,7 @@
 //! - [`image`]: immutable state that results from the records; [`loader`]: applies records to an image;
 //! - [`command`]: requests to the controller; [`controller`]: its decisions;
 //! - [`snapshot`]: conversion of an image to records, and the schedule of snapshots;
-//! - `start`: registration and first records of a node;
+//! - `start`: registration and first records of a node; [`OwnEpoch`]: its broker epoch;
 //! - `follow`: task of every node that applies the committed log and publishes images;
 //! - `active`: task of the active controller;
 //! - [`recover`]: restart of a single node as a cluster of its own;
@@ -21,6 +21,7 @@ pub mod image;
 pub mod imported;
 mod internal_topics;
 pub(crate) mod loader;
+mod own_epoch;
 mod publisher;
 pub mod recover;
 pub mod snapshot;
@@ -31,6 +32,7 @@ pub use handle::{Metadata, MetadataOptions};
 pub use image::{ConfigResource, Image, PartitionImage, ResourceType, TopicImage};
 #[doc(hidden)]
 pub use internal_topics::BROKERS_TIMEOUT_MS;
+pub use own_epoch::OwnEpoch;
 pub use publisher::{ImageListener, ReplicaListener};
 pub use status::Status;
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::image::{ConfigResource, Delta, Image, PartitionImage, ResourceType, TopicImage, may_be_tiered};
+use super::own_epoch::OwnEpoch;
 use klamm_base::error::StorageError;
 use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, NodeId};
 use klamm_config::dynamic::is_state;
@@ -22,6 +23,10 @@ pub trait ImageListener: Send + Sync {
 
 /// Listener for role changes of this node's replicas, before clients see the image. Its calls may block on the disk.
 pub trait ReplicaListener: Send + Sync {
+    /// Called first for each image, with the epoch that this process has in it.
+    #[doc(hidden)]
+    fn set_own_epoch(&self, _epoch: Option<OwnEpoch>) {}
+
     /// Called before the partitions of these topics get new leaders. After the return, no record of a former leader
     /// is appended to them.
     fn before_role_change(&self, image: &Image, topics: &BTreeSet<Uuid>, config: &BrokerConfig);
@@ -71,8 +76,11 @@ impl Publisher {
     /// former process do not apply, as this one's log may lack records: before its registration, the broker neither
     /// leads nor follows.
     pub fn is_registered(&self, image: &Image) -> bool {
-        let known = image.brokers.get(&self.node_id);
-        self.replicas.is_none() || known.is_some_and(|broker| broker.incarnation_id == self.incarnation_id)
+        self.replicas.is_none() || self.own_epoch(image).is_some()
+    }
+
+    fn own_epoch(&self, image: &Image) -> Option<OwnEpoch> {
+        OwnEpoch::in_image(image, self.node_id, self.incarnation_id)
     }
 
     /// Assigns the roles of all replicas of these topics.
@@ -83,6 +91,7 @@ impl Publisher {
         config: &BrokerConfig,
     ) -> Result<(), StorageError> {
         if let Some(replicas) = &self.replicas {
+            replicas.set_own_epoch(self.own_epoch(image));
             replicas.before_role_change(image, topics, config);
         }
         let registered = self.is_registered(image);

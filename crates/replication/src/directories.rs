@@ -11,7 +11,6 @@
 //!   their directory.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::atomic::Ordering;
 
 use kafka_protocol::messages::assign_replicas_to_dirs_request::{DirectoryData, PartitionData, TopicData};
 use parking_lot::Mutex;
@@ -22,6 +21,7 @@ use super::fetcher::{Environment, holds_state};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicIdPartition};
 use klamm_client::ControllerChannel;
+use klamm_metadata::OwnEpoch;
 use klamm_metadata::image::{Image, LOST, NO_LEADER, PartitionImage};
 use klamm_metadata::recover::ShortList;
 use klamm_protocol::messages::*;
@@ -282,7 +282,8 @@ async fn report(
     let keys: BTreeSet<TopicIdPartition> = left.keys().copied().collect();
     let keys: Vec<_> = keys.into_iter().collect();
     for chunk in keys.chunks(REPORTS_MAX) {
-        let request = request(environment, chunk.iter().filter_map(|key| left.get(key)));
+        let Some(own_epoch) = environment.own_epoch() else { break };
+        let request = request(environment, own_epoch, chunk.iter().filter_map(|key| left.get(key)));
         let timeout_ms = environment.config.controller_socket_timeout_ms.into();
         let answer = match channel.call(request, 0..=0, timeout_ms).await {
             Ok(answer) => answer,
@@ -320,11 +321,12 @@ async fn report(
 
 fn request<'a>(
     environment: &Environment,
+    own_epoch: OwnEpoch,
     reports: impl Iterator<Item = &'a ReplicaReport>,
 ) -> AssignReplicasToDirsRequest {
     let mut request = AssignReplicasToDirsRequest::default()
         .with_broker_id(environment.node_id.into())
-        .with_broker_epoch(environment.broker_epoch.load(Ordering::Relaxed));
+        .with_broker_epoch(own_epoch.get());
     for ReplicaReport { key, directory, .. } in reports {
         let index = request.directories.iter().position(|known| known.id == *directory);
         let index = index.unwrap_or_else(|| {

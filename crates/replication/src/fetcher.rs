@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI16, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -25,6 +25,7 @@ use klamm_client::security::PeerSecurity;
 use klamm_client::{Address, Peer, PeerOptions};
 use klamm_config::BrokerConfig;
 use klamm_log::{LeaderResponse, LogManager, Ops, Partition, PendingAppend, RemoteStart};
+use klamm_metadata::OwnEpoch;
 use klamm_storage::{Durability, Health, Source};
 
 /// Interval in which changed log start offsets are reported to the leader.
@@ -56,8 +57,8 @@ pub struct Environment {
     pub security: Arc<PeerSecurity>,
     /// Limit of what this broker fetches for throttled replicas.
     pub fetched: ReplicationQuota,
-    /// Broker epoch in the published image.
-    pub broker_epoch: AtomicI64,
+    /// `None` while the published image lacks the registration of this process, which then sends nothing.
+    pub own_epoch: Mutex<Option<OwnEpoch>>,
     /// Level of `metadata.version` in the published image.
     pub metadata_version: AtomicI16,
     pub stopping: CancellationToken,
@@ -66,10 +67,14 @@ pub struct Environment {
 }
 
 impl Environment {
-    fn requester(&self) -> Requester {
+    pub(crate) fn own_epoch(&self) -> Option<OwnEpoch> {
+        *self.own_epoch.lock()
+    }
+
+    fn requester(&self, broker_epoch: OwnEpoch) -> Requester {
         Requester {
             node_id: self.node_id,
-            broker_epoch: self.broker_epoch.load(Ordering::Relaxed),
+            broker_epoch,
             metadata_version: self.metadata_version.load(Ordering::Relaxed),
         }
     }
@@ -115,6 +120,8 @@ struct Partitions {
 
 /// Fetches from one leader.
 pub(crate) struct Fetcher {
+    /// Registration for which it fetches, and with which it ends.
+    own_epoch: OwnEpoch,
     leader: NodeId,
     /// True if it fetches only topics that [hold state](holds_state).
     is_urgent: bool,
@@ -154,11 +161,13 @@ impl Fetcher {
     /// Starts a fetcher without partitions. Has to be called on a tokio runtime.
     pub fn start(
         environment: &Arc<Environment>,
+        own_epoch: OwnEpoch,
         leader: NodeId,
         address: Address,
         is_urgent: bool,
     ) -> Arc<Self> {
         let fetcher = Arc::new(Self {
+            own_epoch,
             leader,
             is_urgent,
             peer: Mutex::new(connect(environment, address)),
@@ -280,7 +289,8 @@ impl Fetcher {
         }
         let fetch = state.session.fetch();
         let peer = Arc::clone(&self.peer.lock());
-        match leader::fetch(&peer, environment.requester(), &fetch, environment.limits()).await {
+        match leader::fetch(&peer, environment.requester(self.own_epoch), &fetch, environment.limits()).await
+        {
             Ok(answer) => match state.session.answered(answer.error_code, answer.session_id) {
                 Ok(()) => self.process(state, answer).await,
                 Err(ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch) => {}
@@ -545,18 +555,22 @@ impl Fetcher {
     async fn request_offsets(self: &Arc<Self>, state: &mut FetcherState, wanted: &[OffsetsRequest]) {
         let environment = &self.environment;
         let peer = Arc::clone(&self.peer.lock());
-        let answers =
-            match leader::offsets(&peer, environment.requester(), wanted, environment.limits().timeout_ms)
-                .await
-            {
-                Ok(answers) => answers,
-                Err(error) => {
-                    klamm_base::warn!(leader = self.leader, %error, "ListOffsets request failed");
-                    state.session.failed();
-                    self.back_off_all(state, &error.to_string());
-                    return;
-                }
-            };
+        let answers = match leader::offsets(
+            &peer,
+            environment.requester(self.own_epoch),
+            wanted,
+            environment.limits().timeout_ms,
+        )
+        .await
+        {
+            Ok(answers) => answers,
+            Err(error) => {
+                klamm_base::warn!(leader = self.leader, %error, "ListOffsets request failed");
+                state.session.failed();
+                self.back_off_all(state, &error.to_string());
+                return;
+            }
+        };
         let (now_ms, backoff_ms) = (environment.clock.steady_ms(), environment.backoff_ms());
         let mut truncations = Vec::new();
         {
@@ -731,13 +745,19 @@ mod tests {
             clock,
             logs,
             config: Arc::default(),
-            broker_epoch: 1.into(),
+            own_epoch: Mutex::default(),
             metadata_version: 0.into(),
             stopping: CancellationToken::new(),
             tasks: TaskTracker::new(),
         });
         // Its task never runs, as this test does not yield.
-        let fetcher = Fetcher::start(&environment, 2, Address { host: "localhost".into(), port: 0 }, false);
+        let fetcher = Fetcher::start(
+            &environment,
+            OwnEpoch::granted(1),
+            2,
+            Address { host: "localhost".into(), port: 0 },
+            false,
+        );
         fetcher.add(key, Arc::clone(&log), 0);
         {
             let mut partitions = fetcher.partitions.lock();

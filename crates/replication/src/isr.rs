@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use uuid::Uuid;
@@ -13,6 +12,7 @@ use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicIdPartition};
 use klamm_client::ControllerChannel;
 use klamm_log::{IsrAccepted, IsrOutcome, IsrProposal, Partition};
+use klamm_metadata::OwnEpoch;
 use klamm_protocol::messages::*;
 
 /// Pause before a request that failed as a whole is repeated; it doubles with each further failure, up to the maximum.
@@ -70,7 +70,8 @@ async fn send(
     channel: &ControllerChannel,
     pending: &mut BTreeMap<TopicIdPartition, PendingChange>,
 ) -> bool {
-    let request = request(environment, pending);
+    let Some(own_epoch) = environment.own_epoch() else { return true };
+    let request = request(environment, own_epoch, pending);
     let timeout_ms = environment.config.controller_socket_timeout_ms.into();
     let answer = match channel.call(request, 3..=3, timeout_ms).await {
         Ok(answer) => answer,
@@ -117,14 +118,14 @@ async fn send(
 
 fn request(
     environment: &Environment,
+    own_epoch: OwnEpoch,
     pending: &BTreeMap<TopicIdPartition, PendingChange>,
 ) -> AlterPartitionRequest {
-    let broker_epoch = environment.broker_epoch.load(Ordering::Relaxed);
     let partitions = pending.iter().map(|(key, PendingChange { proposal, .. })| {
         let member = |member: &klamm_log::IsrMember| {
             let is_local = member.id == environment.node_id;
             BrokerState::default().with_broker_id(member.id.into()).with_broker_epoch(if is_local {
-                broker_epoch
+                own_epoch.get()
             } else {
                 member.broker_epoch
             })
@@ -136,17 +137,17 @@ fn request(
             .with_new_isr_with_epochs(proposal.isr.iter().map(member).collect());
         (key.topic_id, partition)
     });
-    alter_partition_request(environment.node_id, broker_epoch, partitions)
+    alter_partition_request(environment.node_id, own_epoch, partitions)
 }
 
 /// Builds a request from partitions that are ordered by their topic ids.
 pub(crate) fn alter_partition_request(
     node_id: NodeId,
-    broker_epoch: i64,
+    own_epoch: OwnEpoch,
     partitions: impl Iterator<Item = (Uuid, PartitionData)>,
 ) -> AlterPartitionRequest {
     let mut request =
-        AlterPartitionRequest::default().with_broker_id(node_id.into()).with_broker_epoch(broker_epoch);
+        AlterPartitionRequest::default().with_broker_id(node_id.into()).with_broker_epoch(own_epoch.get());
     for (topic_id, partition) in partitions {
         match request.topics.last_mut() {
             Some(topic) if topic.topic_id == topic_id => topic.partitions.push(partition),

@@ -16,6 +16,7 @@ use super::session::SessionFetch;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicIdPartition};
 use klamm_client::{ClientError, Peer};
+use klamm_metadata::OwnEpoch;
 use klamm_protocol::messages::*;
 
 /// Limits of a fetch.
@@ -37,7 +38,7 @@ pub(crate) struct Requester {
     /// Id of this broker.
     pub node_id: NodeId,
     /// Epoch of its registration.
-    pub broker_epoch: i64,
+    pub broker_epoch: OwnEpoch,
     /// Finalised level of `metadata.version`.
     pub metadata_version: i16,
 }
@@ -139,7 +140,7 @@ fn fetch_request(
     let mut request = if version >= 15 {
         let state = ReplicaState::default()
             .with_replica_id(requester.node_id.into())
-            .with_replica_epoch(requester.broker_epoch);
+            .with_replica_epoch(requester.broker_epoch.get());
         request.with_replica_state(state)
     } else {
         request.with_replica_id(requester.node_id.into())
@@ -278,7 +279,8 @@ mod tests {
         let limits = FetchLimits { wait_max_ms: 500, min_bytes: 1, response_max_bytes: 9, timeout_ms: 1 };
         for level in 7..=30 {
             let version = fetch_version(level);
-            let requester = Requester { node_id: 2, broker_epoch: 77, metadata_version: level };
+            let requester =
+                Requester { node_id: 2, broker_epoch: OwnEpoch::granted(77), metadata_version: level };
             let request = fetch_request(version, requester, &fetch, limits);
             let mut written = bytes::BytesMut::new();
             request.encode(&mut written, version).expect("it can be written");

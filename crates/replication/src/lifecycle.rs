@@ -6,6 +6,7 @@
 
 use klamm_base::error::ErrorCode;
 use klamm_base::types::Offset;
+use klamm_metadata::OwnEpoch;
 
 /// State of a broker (`BrokerState`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,7 +45,7 @@ pub enum Communication {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Heartbeat {
     /// Epoch of the registration.
-    pub broker_epoch: i64,
+    pub broker_epoch: OwnEpoch,
     /// Offset of the last metadata record that the broker has applied.
     pub current_metadata_offset: Offset,
     /// True if the broker is not ready to serve.
@@ -83,8 +84,8 @@ const SHUTDOWN_INTERVAL_MS: i64 = 50;
 pub struct Lifecycle {
     settings: LifecycleSettings,
     state: BrokerState,
-    /// Epoch of the last registration; -1 before the first one.
-    broker_epoch: i64,
+    /// Epoch of the last registration.
+    broker_epoch: Option<OwnEpoch>,
     is_registered: bool,
     ready_to_unfence: bool,
     /// False while the disk cannot be written. Such a broker does not apply metadata either.
@@ -103,7 +104,7 @@ impl Lifecycle {
         Self {
             settings,
             state: BrokerState::Starting,
-            broker_epoch: -1,
+            broker_epoch: None,
             is_registered: false,
             ready_to_unfence: false,
             can_write: true,
@@ -116,10 +117,10 @@ impl Lifecycle {
     }
 
     /// Starts as a broker that its own controller has registered and unfenced already.
-    pub fn running(settings: LifecycleSettings, broker_epoch: i64, now_ms: i64) -> Self {
+    pub fn running(settings: LifecycleSettings, broker_epoch: OwnEpoch, now_ms: i64) -> Self {
         Self {
             state: BrokerState::Running,
-            broker_epoch,
+            broker_epoch: Some(broker_epoch),
             is_registered: true,
             ready_to_unfence: true,
             next_ms: now_ms.saturating_add(settings.heartbeat_interval_ms),
@@ -134,7 +135,7 @@ impl Lifecycle {
 
     /// Epoch of the last registration; -1 before the first one.
     pub fn broker_epoch(&self) -> i64 {
-        self.broker_epoch
+        self.broker_epoch.map_or(-1, OwnEpoch::get)
     }
 
     /// Time of the next request; `None` while one is in flight, and after the end.
@@ -148,16 +149,16 @@ impl Lifecycle {
         if self.deadline_ms().is_none_or(|at_ms| now_ms < at_ms) {
             return None;
         }
-        if self.broker_epoch < 0 && now_ms >= self.register_by_ms {
+        if self.broker_epoch.is_none() && now_ms >= self.register_by_ms {
             self.state = BrokerState::ShuttingDown;
             return None;
         }
         self.in_flight = true;
-        if !self.is_registered {
+        let Some(broker_epoch) = self.broker_epoch.filter(|_| self.is_registered) else {
             return Some(Communication::Register);
-        }
+        };
         Some(Communication::Heartbeat(Heartbeat {
-            broker_epoch: self.broker_epoch,
+            broker_epoch,
             current_metadata_offset: metadata_offset,
             want_fence: !self.ready_to_unfence || !self.can_write,
             want_shut_down: self.state == BrokerState::PendingControlledShutdown,
@@ -169,12 +170,12 @@ impl Lifecycle {
         self.in_flight = false;
         match answer {
             Ok(broker_epoch) => {
-                self.broker_epoch = broker_epoch;
+                self.broker_epoch = Some(OwnEpoch::granted(broker_epoch));
                 self.is_registered = true;
                 self.next_ms = now_ms;
             }
             // The cluster uses a feature level that this broker does not support, so a retry is useless.
-            Err(RequestFailure::Error(ErrorCode::UnsupportedVersion)) if self.broker_epoch < 0 => {
+            Err(RequestFailure::Error(ErrorCode::UnsupportedVersion)) if self.broker_epoch.is_none() => {
                 self.state = BrokerState::ShuttingDown;
             }
             Err(_) => self.after_failure(now_ms),
@@ -300,7 +301,7 @@ mod tests {
 
     fn heartbeat(broker_epoch: i64, offset: Offset, fence: bool, shut_down: bool) -> Option<Communication> {
         Some(Communication::Heartbeat(Heartbeat {
-            broker_epoch,
+            broker_epoch: OwnEpoch::granted(broker_epoch),
             current_metadata_offset: offset,
             want_fence: fence,
             want_shut_down: shut_down,
@@ -357,7 +358,7 @@ mod tests {
     #[test]
     fn an_unregistered_broker_registers_again() {
         for code in [ErrorCode::StaleBrokerEpoch, ErrorCode::BrokerIdNotRegistered] {
-            let mut broker = Lifecycle::running(SETTINGS, 5, 0);
+            let mut broker = Lifecycle::running(SETTINGS, OwnEpoch::granted(5), 0);
             assert_eq!(broker.next(1_999, 0), None);
             assert_eq!(broker.next(2_000, 0), heartbeat(5, 0, false, false));
             broker.heartbeat_answered(2_001, Err(RequestFailure::Error(code)));
@@ -370,7 +371,7 @@ mod tests {
 
     #[test]
     fn a_heartbeat_without_response_does_not_cause_a_registration() {
-        let mut broker = Lifecycle::running(SETTINGS, 5, 0);
+        let mut broker = Lifecycle::running(SETTINGS, OwnEpoch::granted(5), 0);
         broker.next(2_000, 0);
         broker.heartbeat_answered(2_500, Err(RequestFailure::NoResponse));
         assert_eq!(broker.next(4_500, 0), heartbeat(5, 0, false, false));
@@ -380,7 +381,7 @@ mod tests {
 
     #[test]
     fn a_broker_that_cannot_write_is_fenced() {
-        let mut broker = Lifecycle::running(SETTINGS, 5, 0);
+        let mut broker = Lifecycle::running(SETTINGS, OwnEpoch::granted(5), 0);
         broker.set_can_write(10, true);
         assert_eq!(broker.deadline_ms(), Some(2_000), "nothing changed");
         broker.set_can_write(10, false);

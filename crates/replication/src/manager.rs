@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI16, Ordering};
 
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
@@ -21,8 +21,8 @@ use klamm_client::security::PeerSecurity;
 use klamm_client::{Address, ControllerChannel};
 use klamm_config::BrokerConfig;
 use klamm_log::{BrokerStatus, Brokers, LogManager, Partition};
-use klamm_metadata::ReplicaListener;
 use klamm_metadata::image::{Image, PartitionImage, TopicImage};
+use klamm_metadata::{OwnEpoch, ReplicaListener};
 
 /// Leader, and index of the connection to it.
 type FetcherKey = (NodeId, i32);
@@ -70,9 +70,13 @@ struct State {
 impl State {
     /// Sets the number of connections to each leader. A new number reassigns all partitions.
     fn set_fetchers_per_leader(&mut self, fetchers_per_leader: i32) {
-        if std::mem::replace(&mut self.fetchers_per_leader, fetchers_per_leader) == fetchers_per_leader {
-            return;
+        if std::mem::replace(&mut self.fetchers_per_leader, fetchers_per_leader) != fetchers_per_leader {
+            self.stop_fetchers();
         }
+    }
+
+    /// Stops all fetchers. Their partitions get new ones with the next image in which this process is registered.
+    fn stop_fetchers(&mut self) {
         for (topic_id, assignments) in self.followed.drain() {
             for (partition, assignment) in assignments {
                 if let Some(fetcher) = self.fetchers.get(&assignment.fetcher) {
@@ -81,6 +85,7 @@ impl State {
             }
             self.unreachable.insert(topic_id);
         }
+        self.fetchers.drain().for_each(|(_, fetcher)| fetcher.stop());
     }
 }
 
@@ -117,7 +122,7 @@ impl ReplicaManager {
             clock,
             logs,
             config,
-            broker_epoch: AtomicI64::new(-1),
+            own_epoch: Mutex::default(),
             metadata_version: AtomicI16::new(0),
             stopping: CancellationToken::new(),
             tasks: TaskTracker::new(),
@@ -205,8 +210,6 @@ impl ReplicaManager {
         };
         let brokers = image.brokers.values().map(|broker| (broker.id, standing(broker))).collect();
         self.environment.logs.set_brokers(Brokers(brokers));
-        let own = image.brokers.get(&self.environment.node_id);
-        self.environment.broker_epoch.store(own.map_or(-1, |broker| broker.epoch), Ordering::Relaxed);
         let level = image.metadata_version().unwrap_or_default();
         self.environment.metadata_version.store(level, Ordering::Relaxed);
     }
@@ -234,6 +237,7 @@ impl ReplicaManager {
     }
 
     fn follow(&self, state: &mut State, image: &Image, topic: &TopicImage) {
+        let Some(own_epoch) = self.environment.own_epoch() else { return };
         let mut is_unreachable = false;
         for (number, partition) in topic.partitions().filter(|(_, partition)| self.follows(partition)) {
             if state.followed.get(&topic.id).is_some_and(|assignments| assignments.contains_key(&number)) {
@@ -248,7 +252,7 @@ impl ReplicaManager {
             let key = Self::fetcher_key(state.fetchers_per_leader, topic, number, partition.leader);
             let fetcher = state.fetchers.entry(key).or_insert_with(|| {
                 let _entered = self.runtime.enter();
-                Fetcher::start(&self.environment, partition.leader, address, key.1 == URGENT)
+                Fetcher::start(&self.environment, own_epoch, partition.leader, address, key.1 == URGENT)
             });
             let leader_epoch = partition.leader_epoch;
             fetcher.add(TopicIdPartition { topic_id: topic.id, partition: number }, log, leader_epoch);
@@ -262,6 +266,18 @@ impl ReplicaManager {
 }
 
 impl ReplicaListener for ReplicaManager {
+    fn set_own_epoch(&self, epoch: Option<OwnEpoch>) {
+        let before = std::mem::replace(&mut *self.environment.own_epoch.lock(), epoch);
+        if before != epoch {
+            self.state.lock().stop_fetchers();
+        }
+        if before.is_some() && epoch.is_none() {
+            klamm_base::warn!(
+                "replication stopped: this broker was unregistered, or another process has its id"
+            );
+        }
+    }
+
     /// Stops fetches of partitions that have another leader or leader epoch, or no replica here any more.
     fn before_role_change(&self, image: &Image, topics: &BTreeSet<Uuid>, config: &BrokerConfig) {
         self.update_brokers(image);

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData};
 use parking_lot::Mutex;
@@ -16,6 +15,7 @@ use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicIdPartition};
 use klamm_client::ControllerChannel;
 use klamm_log::Partition;
+use klamm_metadata::OwnEpoch;
 use klamm_metadata::image::Image;
 use klamm_protocol::messages::*;
 
@@ -121,8 +121,9 @@ impl RecoveryTask {
         channel: &ControllerChannel,
         mut endings: BTreeMap<TopicIdPartition, Ending>,
     ) -> bool {
+        let Some(own_epoch) = environment.own_epoch() else { return false };
         let timeout_ms = environment.config.controller_socket_timeout_ms.into();
-        let answer = match channel.call(request(environment, &endings), 3..=3, timeout_ms).await {
+        let answer = match channel.call(request(environment, own_epoch, &endings), 3..=3, timeout_ms).await {
             Ok(answer) => answer,
             Err(error) => {
                 klamm_base::warn!(%error, "AlterPartition request failed");
@@ -181,7 +182,11 @@ impl Ending {
     }
 }
 
-fn request(environment: &Environment, endings: &BTreeMap<TopicIdPartition, Ending>) -> AlterPartitionRequest {
+fn request(
+    environment: &Environment,
+    own_epoch: OwnEpoch,
+    endings: &BTreeMap<TopicIdPartition, Ending>,
+) -> AlterPartitionRequest {
     let partitions = endings.iter().map(|(key, ending)| {
         let change = &ending.outcome.change;
         let member = |(id, epoch): &(NodeId, i64)| {
@@ -194,5 +199,5 @@ fn request(environment: &Environment, endings: &BTreeMap<TopicIdPartition, Endin
             .with_new_isr_with_epochs(change.isr.iter().map(member).collect());
         (key.topic_id, partition)
     });
-    alter_partition_request(environment.node_id, environment.broker_epoch.load(Ordering::Relaxed), partitions)
+    alter_partition_request(environment.node_id, own_epoch, partitions)
 }

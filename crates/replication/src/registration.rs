@@ -16,6 +16,7 @@ use klamm_base::clock::Clock;
 use klamm_base::error::{ErrorCode, name};
 use klamm_base::types::{NodeId, Offset};
 use klamm_client::{ClientError, ControllerChannel, versions_request};
+use klamm_metadata::OwnEpoch;
 use klamm_metadata::image::Endpoint;
 use klamm_protocol::messages::*;
 use klamm_records::features::FeatureRange;
@@ -54,7 +55,7 @@ pub struct LifecycleOptions {
     /// Content of the registration.
     pub registration: BrokerRegistration,
     /// Broker epoch, if this node's own controller has registered and unfenced the broker already.
-    pub joined: Option<i64>,
+    pub joined: Option<OwnEpoch>,
     /// Returns the offset of the last metadata record that was applied and published.
     pub metadata_offset: Box<dyn Fn() -> Offset + Send + Sync>,
 }
@@ -279,7 +280,7 @@ async fn send_heartbeat(
 ) -> Result<HeartbeatReply, RequestFailure> {
     let request = BrokerHeartbeatRequest {
         broker_id: options.registration.broker_id,
-        broker_epoch: heartbeat.broker_epoch,
+        broker_epoch: heartbeat.broker_epoch.get(),
         current_metadata_offset: heartbeat.current_metadata_offset,
         want_fence: heartbeat.want_fence,
         want_shut_down: heartbeat.want_shut_down,

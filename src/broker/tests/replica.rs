@@ -25,9 +25,9 @@ use klamm_config::cluster::Controllers;
 use klamm_config::listener::{Listener as ListenerConfig, ListenerKind, SecurityProtocol};
 use klamm_config::meta_properties::StoreOptions;
 use klamm_log::{FollowerAssignment, LogManager, LogSettings, Origin, Partition, ReadUpTo};
-use klamm_metadata::ReplicaListener;
 use klamm_metadata::command::{NewTopic, PartitionQuota};
 use klamm_metadata::image::Image;
+use klamm_metadata::{OwnEpoch, ReplicaListener};
 use klamm_protocol::batch::BatchBuilder;
 use klamm_protocol::messages::*;
 use klamm_records::features::FeatureRange;
@@ -155,6 +155,7 @@ impl Follower {
     /// Applies an image.
     fn apply(&self, image: &Image) {
         let ids: BTreeSet<Uuid> = image.topics.iter().map(|topic| topic.id).collect();
+        self.replicas.set_own_epoch(image.brokers.get(&FOLLOWER).map(|own| OwnEpoch::granted(own.epoch)));
         self.replicas.before_role_change(image, &ids, &config(FOLLOWER));
         for topic in image.topics.iter() {
             for (number, partition) in topic.partitions() {

@@ -12,7 +12,7 @@ use klamm_base::types::NodeId;
 use klamm_client::ControllerChannel;
 use klamm_metadata::controller::brokers::CORDONS;
 use klamm_metadata::image::Delta;
-use klamm_metadata::{Image, ImageListener, Metadata};
+use klamm_metadata::{Image, ImageListener, Metadata, OwnEpoch};
 use klamm_replication::directories::DIRECTORIES;
 use klamm_replication::lifecycle::{BrokerState, LifecycleSettings};
 use klamm_replication::registration::{BrokerLifecycle, BrokerRegistration, LifecycleOptions};
@@ -34,9 +34,7 @@ pub(crate) fn start(
     let config = metadata.broker_config();
     let registration = metadata.registration();
     let image = metadata.image();
-    let known = image.brokers.get(&handles.node_id);
-    let unfenced =
-        known.filter(|broker| broker.incarnation_id == registration.incarnation_id && !broker.fenced);
+    let is_unfenced = image.brokers.get(&handles.node_id).is_some_and(|broker| !broker.fenced);
     let options = LifecycleOptions {
         channel,
         clock: handles.clock.clone(),
@@ -45,7 +43,8 @@ pub(crate) fn start(
             initial_registration_timeout_ms: config.initial_broker_registration_timeout_ms.into(),
         },
         request_timeout_ms: config.broker_session_timeout_ms.into(),
-        joined: unfenced.map(|broker| broker.epoch),
+        joined: OwnEpoch::in_image(&image, handles.node_id, registration.incarnation_id)
+            .filter(|_| is_unfenced),
         registration: BrokerRegistration {
             broker_id: registration.broker_id,
             cluster_id: registration.cluster_id.as_str().into(),

@@ -104,7 +104,7 @@ impl ProducerIds {
             answered => return answered,
         }
         let broker_id = self.metadata.node_id();
-        let epoch = self.metadata.image().brokers.get(&broker_id).map_or(-1, |broker| broker.epoch);
+        let epoch = self.metadata.own_epoch().ok_or(ErrorCode::StaleBrokerEpoch)?.get();
         let request =
             AllocateProducerIdsRequest::default().with_broker_id(broker_id.into()).with_broker_epoch(epoch);
         let response = self.controller.call(request, 0..=0, BLOCK_WAIT_MS).await;

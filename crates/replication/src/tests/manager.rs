@@ -13,8 +13,8 @@ use klamm_base::clock::Clock;
 use klamm_config::BrokerConfig;
 use klamm_config::meta_properties::StoreOptions;
 use klamm_log::{LogManager, LogSettings};
-use klamm_metadata::ReplicaListener as _;
 use klamm_metadata::image::Image;
+use klamm_metadata::{OwnEpoch, ReplicaListener as _};
 use klamm_records::metadata_record::{PartitionRecord, RecordEndpoint, RegisterBrokerRecord, TopicRecord};
 use klamm_storage::Store;
 
@@ -62,6 +62,7 @@ async fn a_restarted_leader_gets_a_new_connection_at_once() {
     let leader = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = leader.local_addr().unwrap().port();
     let topics = BTreeSet::from([TOPIC]);
+    replicas.set_own_epoch(Some(OwnEpoch::granted(1)));
     let mut connections = Vec::new();
     // The leader was away between the two images, and both of its changes arrive together.
     for leader_epoch in [1, 3] {

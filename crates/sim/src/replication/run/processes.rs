@@ -106,7 +106,7 @@ impl Run {
             Some(Communication::Heartbeat(heartbeat)) => {
                 let heartbeat = Heartbeat {
                     broker_id: id,
-                    broker_epoch: heartbeat.broker_epoch,
+                    broker_epoch: heartbeat.broker_epoch.get(),
                     metadata_offset: heartbeat.current_metadata_offset,
                     want_fence: heartbeat.want_fence,
                     want_shut_down: heartbeat.want_shut_down,
