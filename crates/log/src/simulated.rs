@@ -3,7 +3,7 @@
 use super::producers::{Producers, Verdict};
 use super::types::Origin;
 use klamm_base::error::ErrorCode;
-use klamm_base::types::{Offset, PartitionId, ProducerEpoch, ProducerId};
+use klamm_base::types::{LeaderEpoch, Offset, PartitionId, ProducerEpoch, ProducerId};
 use klamm_protocol::batch::{BatchBuilder, BatchView};
 use klamm_storage::Ops;
 
@@ -16,8 +16,8 @@ pub struct SequencedRecord {
 }
 
 impl SequencedRecord {
-    fn batch(self) -> BatchView {
-        let builder = BatchBuilder::new().producer(self.producer_id, self.epoch, self.sequence);
+    fn batch(self, builder: BatchBuilder) -> BatchView {
+        let builder = builder.producer(self.producer_id, self.epoch, self.sequence);
         BatchView::trusted(builder.record(0, None, None).build())
     }
 }
@@ -29,7 +29,7 @@ pub struct SimulatedProducers(Producers);
 impl SimulatedProducers {
     /// Returns the offset of a duplicate, or -1 if it is not remembered; `None` for a new record.
     pub fn find(&mut self, record: SequencedRecord) -> Result<Option<Offset>, ErrorCode> {
-        match self.0.check(&record.batch(), Origin::Client, None, "t") {
+        match self.0.check(&record.batch(BatchBuilder::new()), Origin::Client, None, "t") {
             Ok(Verdict::Append) => Ok(None),
             Ok(Verdict::Duplicate(known)) => Ok(Some(known.base_offset())),
             Ok(Verdict::Older(_)) => Ok(Some(-1)),
@@ -38,8 +38,9 @@ impl SimulatedProducers {
     }
 
     /// Updates the state for an appended record.
-    pub fn appended(&mut self, record: SequencedRecord, offset: Offset) {
-        self.0.update(&record.batch(), offset, PartitionId(0), &mut Ops::new());
+    pub fn appended(&mut self, record: SequencedRecord, offset: Offset, epoch: LeaderEpoch) {
+        let batch = record.batch(BatchBuilder::new().base_offset(offset).leader_epoch(epoch));
+        self.0.update(&batch, offset, PartitionId(0), &mut Ops::new());
     }
 
     /// Handles a record that was refused before the check.

@@ -1,6 +1,7 @@
 //! Produce: validation, responses, idempotent producers and order.
 
 use std::collections::HashSet;
+use std::sync::LazyLock;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
@@ -192,10 +193,27 @@ async fn only_admin_clients_write_to_internal_topics() {
     server.stop().await;
 }
 
+/// Timestamp that a retry shares with its original.
+static STARTED_MS: LazyLock<i64> = LazyLock::new(|| Clock::system().now_ms());
+
 /// Encodes a batch with one record of an idempotent producer.
 fn sequenced(producer_id: i64, epoch: i16, sequence: i32) -> Option<Bytes> {
     let builder = BatchBuilder::new().producer(producer_id, epoch, sequence);
-    Some(builder.record(Clock::system().now_ms(), None, Some(b"v")).build())
+    Some(builder.record(*STARTED_MS, None, Some(b"v")).build())
+}
+
+/// Clients would report `DUPLICATE_SEQUENCE_NUMBER` as success.
+#[tokio::test]
+async fn a_new_record_under_an_old_sequence_number_is_refused() {
+    let server = Server::start().await;
+    let mut client = server.connect().await;
+    let topic = client.create_topic(1, &[]).await;
+    for sequence in 0..6 {
+        assert_eq!(client.produce(9, &topic, 0, sequenced(4_710, 0, sequence)).await.error_code, 0);
+    }
+    let new = BatchBuilder::new().producer(4_710, 0, 0).record(*STARTED_MS, None, Some(b"w")).build();
+    assert_eq!(client.produce(9, &topic, 0, Some(new)).await.error_code, OUT_OF_ORDER_SEQUENCE);
+    server.stop().await;
 }
 
 #[tokio::test]
@@ -212,7 +230,7 @@ async fn the_last_five_batches_of_a_producer_are_deduplicated() {
         (0, 6, (0, 6)),
         (0, 3, (0, 3)),
         (0, 2, (0, 2)),
-        // Older batches are stored too, but their offsets are forgotten.
+        // Older batches are recognized by their checksums.
         (0, 1, (DUPLICATE_SEQUENCE, -1)),
         (0, 0, (DUPLICATE_SEQUENCE, -1)),
         // A gap is first answered with a retriable error, as the missing batch may still arrive.

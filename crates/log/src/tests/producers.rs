@@ -2,7 +2,7 @@
 
 use super::replica::lead;
 use super::*;
-use crate::{Acks, FollowerAssignment};
+use crate::{Acks, FollowerAssignment, LeaderResponse};
 use klamm_base::error::ErrorCode;
 use klamm_protocol::batch::TRANSACTIONAL;
 use klamm_storage::Durability;
@@ -35,14 +35,68 @@ async fn a_duplicate_batch_gets_its_original_offset() {
                 Ok(pending) => Ok(pending.await.unwrap().base_offset),
                 Err(error) => Err(error.code),
             };
-            // Only a process that saw these batches knows that there is no gap between them and the last
-            // five.
+            // Only a process that saw these batches knows them.
             let expected = if is_remembered { Ok(-1) } else { Err(ErrorCode::OutOfOrderSequenceNumber) };
             assert_eq!(found, expected, "older than five batches");
         }
         assert_eq!(partition.offsets().log_end, 14, "no duplicate was appended");
         drop(partition);
         world.reopen();
+    }
+}
+
+/// Returns the base offset that a batch gets, which is -1 for a duplicate of one before the last five.
+fn verdict(partition: &Arc<Partition>, batch: Bytes) -> Result<i64, ErrorCode> {
+    offer(partition, batch).map(|appended| appended.base_offset).map_err(|error| error.code)
+}
+
+#[tokio::test]
+async fn other_records_under_used_sequence_numbers_are_no_duplicates() {
+    for timestamps in ["CreateTime", "LogAppendTime"] {
+        let world = World::new();
+        let partition = world.partition_with(|config| config.message_timestamp_type = timestamps.to_owned());
+        for (sequence, count) in [(0, 1), (1, 2), (3, 2), (5, 1), (6, 1), (7, 1), (8, 3)] {
+            append(&partition, from((9, 0), sequence, count)).await;
+        }
+        world.clock.advance(1);
+        for (name, batch) in [
+            ("part of an older batch", from((9, 0), 1, 1)),
+            ("part of the last batch", from((9, 0), 9, 2)),
+            ("two batches", from((9, 0), 1, 4)),
+            ("another value", BatchBuilder::new().producer(9, 0, 0).record(NOW_MS, None, Some(b"w")).build()),
+        ] {
+            assert_eq!(verdict(&partition, batch), Err(ErrorCode::OutOfOrderSequenceNumber), "{name}");
+        }
+        assert_eq!(verdict(&partition, from((9, 0), 0, 1)), Ok(-1), "{timestamps}");
+    }
+}
+
+#[tokio::test]
+async fn a_new_leader_knows_the_last_batches_of_the_former_one_unless_it_truncated_them() {
+    for restarts in [false, true] {
+        let mut world = World::new();
+        let follower = world.partition();
+        follower.follow(FollowerAssignment { leader: Some(2), leader_epoch: 1, partition_epoch: 0 });
+        let old = |sequence| BatchBuilder::new().producer(9, 0, sequence).record(NOW_MS - 1, None, None);
+        for sequence in 0..3 {
+            let batches = old(sequence).base_offset(sequence.into()).leader_epoch(1).build();
+            let response = LeaderResponse { batches, leader_epoch: 1, high_watermark: 0, log_start: 0 };
+            follower.append_as_follower(&response, Ops::new()).unwrap().unwrap().await.unwrap();
+        }
+        follower.truncate_to(2).unwrap();
+        drop(follower);
+        if restarts {
+            world.reopen();
+        }
+        let leader = world.partition();
+        lead(&leader, 2, &[1]);
+        for sequence in 2..100 {
+            append(&leader, from((9, 0), sequence, 1)).await;
+        }
+        assert_eq!(verdict(&leader, old(1).build()), Ok(-1));
+        for unknown in [old(2).build(), from((9, 0), 1, 1)] {
+            assert_eq!(verdict(&leader, unknown), Err(ErrorCode::OutOfOrderSequenceNumber));
+        }
     }
 }
 

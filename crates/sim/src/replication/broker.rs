@@ -17,6 +17,7 @@ use klamm_log::{
     BrokerStatus, Brokers, FollowerFetch, IsrAccepted, IsrOutcome, IsrProposal, LeaderAssignment,
     LeaderContext, Leadership, ReplicaFetch, SimulatedProducers,
 };
+use klamm_metadata::OwnEpoch;
 use klamm_metadata::image::{Image, NO_LEADER, PartitionImage};
 use klamm_replication::follower::{FetchFrom, Fetched, Follower, LogChange};
 use klamm_replication::lifecycle::{Lifecycle, LifecycleSettings};
@@ -158,7 +159,7 @@ impl Replica {
         let log = &self.disk.live().log;
         let mut producers = SimulatedProducers::default();
         for (offset, entry) in log.range(log.start(), log.end()) {
-            producers.appended(entry.content.sent, offset);
+            producers.appended(entry.content.sent, offset, entry.epoch);
         }
         self.producers = producers.stored();
     }
@@ -294,7 +295,7 @@ impl Replica {
                 let Role::Leader(leadership) = &self.role else { return Err(ErrorCode::NotLeaderOrFollower) };
                 let write = Write::Append(vec![(leadership.leader_epoch(), record)], self.high_watermark);
                 self.disk.write(write);
-                self.producers.appended(record.sent, end);
+                self.producers.appended(record.sent, end, leadership.leader_epoch());
                 (end, end)
             }
         };
@@ -422,8 +423,8 @@ impl Replica {
                 let records: Vec<_> =
                     records.into_iter().take_while(|(epoch, _)| *epoch <= leader_epoch).collect();
                 if !records.is_empty() {
-                    for (offset, (_, record)) in (from..).zip(&records) {
-                        self.producers.appended(record.sent, offset);
+                    for (offset, (epoch, record)) in (from..).zip(&records) {
+                        self.producers.appended(record.sent, offset, *epoch);
                     }
                     let known = self.high_watermark;
                     self.disk.write(Write::Append(records, known));
@@ -537,8 +538,7 @@ impl Broker {
     /// True if the broker's image contains the registration of this process. Before that, roles in the image are
     /// those of a former process.
     pub(super) fn is_registered(&self) -> bool {
-        let own = self.image.brokers.get(&self.id);
-        own.is_some_and(|broker| broker.incarnation_id == incarnation(self.id, self.life))
+        OwnEpoch::in_image(&self.image, self.id, incarnation(self.id, self.life)).is_some()
     }
 
     /// Broker epoch in the broker's image.

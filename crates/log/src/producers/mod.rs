@@ -2,6 +2,8 @@
 //! their transactions, to refuse records that no coordinator knows of (Kafka's `ProducerStateManager`,
 //! `ProducerAppendInfo`).
 
+mod recent;
+
 use std::collections::{HashMap, HashSet, VecDeque};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -15,12 +17,13 @@ use klamm_base::types::{Offset, PartitionId, ProducerEpoch, ProducerId, Timestam
 use klamm_protocol::batch::{BatchView, add_sequence};
 use klamm_protocol::producer_snapshot::ProducerEntry;
 use klamm_storage::{Key, Ops};
+use recent::Recent;
 
 /// Number of batches that are remembered per producer. Clients have at most this many requests in flight.
 const BATCHES: usize = 5;
 
-/// Limit of [`Producer::contiguous`].
-const CONTIGUOUS_MAX: i64 = 1 << 29;
+/// Largest distance at which a sequence number counts as ahead of another. Well below the range in which they wrap.
+const AHEAD_MAX: i64 = 1 << 29;
 
 /// Appended batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,9 +45,8 @@ impl KnownBatch {
         }
     }
 
-    /// Returns the number of its sequence numbers.
-    fn length(&self) -> i64 {
-        i64::from(self.offset_delta) + 1
+    fn has_sequences_of(&self, batch: &BatchView) -> bool {
+        self.last_sequence == batch.last_sequence() && self.first_sequence() == batch.base_sequence()
     }
 
     fn first_sequence(&self) -> i32 {
@@ -72,9 +74,7 @@ struct Producer {
     /// markers were not below the high watermark yet.
     ended: Option<(Offset, Offset)>,
     batches: VecDeque<KnownBatch>,
-    /// Number of consecutive sequence numbers, up to the last one, that are known to be in the log. It can
-    /// cover more than the remembered batches, but only since the start of this process.
-    contiguous: i64,
+    recent: Recent,
 }
 
 impl Producer {
@@ -87,7 +87,7 @@ impl Producer {
             since,
             ended: None,
             batches: VecDeque::with_capacity(BATCHES),
-            contiguous: 0,
+            recent: Recent::default(),
         }
     }
 
@@ -97,31 +97,15 @@ impl Producer {
     }
 
     fn add(&mut self, batch: KnownBatch) {
-        let goes_on = !self.batches.is_empty() && batch.first_sequence() == self.next_sequence();
-        // Bounded well below the range in which sequence numbers wrap.
-        self.contiguous = if goes_on { self.contiguous.min(CONTIGUOUS_MAX) } else { 0 } + batch.length();
         if self.batches.len() == BATCHES {
             self.batches.pop_front();
         }
         self.batches.push_back(batch);
     }
 
-    /// Replaces the remembered batches.
-    fn with_batches(self, batches: impl IntoIterator<Item = KnownBatch>) -> Self {
-        batches.into_iter().fold(
-            Self { batches: VecDeque::with_capacity(BATCHES), ..self },
-            |mut producer, batch| {
-                producer.add(batch);
-                producer
-            },
-        )
-    }
-
-    /// True if all these sequence numbers are in the log, even if their batches are not remembered.
-    fn has(&self, first: i32, last: i32) -> bool {
-        let Some(newest) = self.batches.back() else { return false };
-        let back = distance(first, newest.last_sequence) + 1;
-        back <= self.contiguous && distance(first, last) < back
+    fn forget_batches(&mut self) {
+        self.batches.clear();
+        self.recent = Recent::default();
     }
 }
 
@@ -137,7 +121,7 @@ pub enum Verdict {
     Append,
     /// Duplicate of this batch.
     Duplicate(KnownBatch),
-    /// Duplicate of an older batch, somewhere below this offset.
+    /// Duplicate of a batch before the last five, which ends below this offset.
     Older(Offset),
 }
 
@@ -174,19 +158,19 @@ impl Producers {
             return Ok(Verdict::Append);
         }
         let epoch = batch.producer_epoch();
-        let (first, last) = (batch.base_sequence(), batch.last_sequence());
+        let first = batch.base_sequence();
         if let Some(producer) = self.by_id.get(&id)
             && origin == Origin::Client
             && producer.epoch == epoch
         {
-            let same = |known: &&KnownBatch| known.first_sequence() == first && known.last_sequence == last;
-            if let Some(known) = producer.batches.iter().find(same) {
+            // As in Kafka, the content of these is not compared: a client may encode a retry differently.
+            if let Some(known) = producer.batches.iter().find(|known| known.has_sequences_of(batch)) {
                 return Ok(Verdict::Duplicate(*known));
             }
-            // A producer that switched to this leader before it got the old one's responses may resend more
-            // than the remembered batches.
-            if let Some(oldest) = producer.batches.front().filter(|_| producer.has(first, last)) {
-                return Ok(Verdict::Older(oldest.base_offset()));
+            if first != producer.next_sequence()
+                && let Some(known) = producer.recent.find(batch)
+            {
+                return Ok(Verdict::Older(known.last_offset + 1));
             }
         }
         self.check_epoch(id, epoch, partition)?;
@@ -232,7 +216,7 @@ impl Producers {
     ) -> Result<(), AppendError> {
         let known = self.by_id.get(&id).filter(|producer| producer.epoch == epoch);
         let next = known.map_or(0, Producer::next_sequence);
-        let is_ahead = (1..=CONTIGUOUS_MAX).contains(&distance(next, first));
+        let is_ahead = (1..=AHEAD_MAX).contains(&distance(next, first));
         if !is_ahead {
             self.clear_early(id);
             return Ok(());
@@ -242,7 +226,7 @@ impl Producers {
                 self.early.remove(&id);
                 return Ok(());
             }
-            Some(early) if (1..=CONTIGUOUS_MAX).contains(&distance(early.last, first)) => {
+            Some(early) if (1..=AHEAD_MAX).contains(&distance(early.last, first)) => {
                 Early { last: first, ..early }
             }
             // A new attempt. It starts later than the previous one if the producer gave up early batches too.
@@ -397,7 +381,7 @@ impl Producers {
         let producer = by_id.entry(id).or_insert_with(|| Producer::new(epoch, offset));
         if producer.epoch != epoch {
             producer.epoch = epoch;
-            producer.batches.clear();
+            producer.forget_batches();
         }
         producer
     }
@@ -406,6 +390,7 @@ impl Producers {
         let (id, timestamp) = (batch.producer_id(), batch.max_timestamp());
         let producer = Self::producer(&mut self.by_id, id, batch.producer_epoch(), base_offset);
         producer.add(KnownBatch::of(batch, base_offset));
+        producer.recent.add(batch, base_offset);
         producer.last_timestamp = timestamp;
         if batch.is_transactional() && producer.transaction_start.is_none() {
             producer.transaction_start = Some(base_offset);
@@ -471,7 +456,7 @@ impl Producers {
                 *entry;
             let producer = Self::producer(&mut self.by_id, producer_id, entry.producer_epoch, 0);
             if producer.batches.back().is_none_or(|batch| batch.last_offset != last_offset) {
-                producer.batches.clear();
+                producer.forget_batches();
                 if last_offset >= 0 {
                     producer.add(KnownBatch { last_sequence, last_offset, offset_delta, timestamp });
                 }
@@ -540,8 +525,13 @@ impl Producers {
     #[cfg(test)]
     pub fn facts(&self) -> std::collections::BTreeMap<ProducerId, String> {
         let fact = |(id, producer): (&ProducerId, &Producer)| {
-            let producer =
-                Producer { coordinator_epoch: 0, since: 0, ended: None, contiguous: 0, ..producer.clone() };
+            let producer = Producer {
+                coordinator_epoch: 0,
+                since: 0,
+                ended: None,
+                recent: Recent::default(),
+                ..producer.clone()
+            };
             (*id, format!("{producer:?}"))
         };
         self.by_id.iter().map(fact).collect()
@@ -706,8 +696,11 @@ impl Producers {
                 Some(mut producer) => {
                     producer.ended = ended.and_then(|(first, _)| self.transactions.ended(first));
                     ops.put(&key, encode(&producer));
-                    let batches = std::mem::take(&mut producer.batches);
-                    self.by_id.insert(producer_id, producer.with_batches(batches));
+                    let before =
+                        self.by_id.remove(&producer_id).filter(|before| before.epoch == producer.epoch);
+                    producer.recent = before.map(|before| before.recent).unwrap_or_default();
+                    producer.recent.truncate(end);
+                    self.by_id.insert(producer_id, producer);
                 }
                 None => {
                     ops.delete(&key);
@@ -783,5 +776,6 @@ fn decode(mut value: &[u8]) -> Option<Producer> {
             timestamp: value.get_i64(),
         });
     }
+    producer.recent = Recent::stored(&producer.batches);
     Some(producer)
 }
