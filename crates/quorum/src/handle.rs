@@ -20,6 +20,7 @@ use super::feed::{self, Progress};
 use super::files::{SnapshotFiles, SnapshotReader};
 use super::lineage::{Lineage, are_forked};
 use super::meters::{Meters, QuorumRates};
+use super::watchdog;
 use klamm_base::clock::Clock;
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
@@ -288,9 +289,14 @@ impl Quorum {
         shared.replace(Some((core, actions)));
         tokio::spawn(contact::run(Arc::clone(&shared)));
         tokio::spawn(feed::run(Arc::clone(&shared), disk.clone(), log_start, events));
+        let (watched, store, timeout_ms) =
+            (Arc::clone(&shared), disk.store.clone(), config.timing.fetch_timeout_ms);
         let executor = Executor::new(Arc::clone(&shared), disk, config, Arc::clone(&cluster_id), security);
         tokio::spawn(async move {
-            executor.run(queue).await;
+            tokio::select! {
+                () = executor.run(queue) => {}
+                never = watchdog::run(&watched, store, timeout_ms) => match never {},
+            }
             // The receiver may be gone.
             let _ = ended.send(());
         });

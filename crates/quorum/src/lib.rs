@@ -7,6 +7,7 @@
 //! - `handle`: interface for the rest of the node; `driver`: executes the actions of the core; `feed`: delivers
 //!   committed records to the listener; `wire`: requests to other nodes; `disk`: durable state;
 //! - `contact`: unreachable voters while there is no leader; `lineage`: refuses the leader of another history;
+//! - `watchdog`: makes a leader resign when its disk hangs;
 //! - [`offline`]: log of a node that is not running; [`export`]: the log as a file for Kafka's tools.
 //!
 //! The only voter becomes leader at the start without an election, in a new epoch each time. Its records are
@@ -26,6 +27,7 @@ mod lineage;
 mod meters;
 pub mod offline;
 pub mod voters;
+mod watchdog;
 mod wire;
 
 pub use contact::Leaderless;

@@ -49,7 +49,7 @@ pub struct Node {
     /// Read end of its output pipe, for [`Output::Unread`].
     reader: Option<PipeReader>,
     /// Injected disk errors, for klamm on a file system of its own.
-    pub(super) faults: Option<Faults>,
+    pub faults: Option<Faults>,
     pub(super) environment: Vec<(&'static str, String)>,
     /// Address for klamm's `--join`.
     pub join: Option<String>,

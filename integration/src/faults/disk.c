@@ -1,7 +1,7 @@
 /* Makes selected file operations of a program fail. Loaded with LD_PRELOAD.
  *
  * DISK_FAULTS is the path of a control file with one line: a number that changes with each fault, the calls, the error
- * (0 kills the process, -1 only lists the call), how many calls succeed first, how many fail (-1: all),
+ * (0 kills the process, -1 only lists the call, -3 blocks it), how many calls succeed first, how many fail (-1: all),
  * a pattern for paths, and the number again. Failed calls are listed in a file of the same name with the suffix
  * ".hits".
  *
@@ -35,6 +35,7 @@
 #define KILL 0
 #define LIST (-1)
 #define PASS (-2)
+#define HANG (-3)
 
 static const volatile char *control;
 static char hits[SIZE];
@@ -141,9 +142,14 @@ static int verdict(const char *call, int fd, const char *path) {
             }
         }
     }
+    for (unsigned long number = fault.number; error == HANG && fault.number == number; read_fault()) {
+        pthread_mutex_unlock(&lock);
+        usleep(10000);
+        pthread_mutex_lock(&lock);
+    }
     pthread_mutex_unlock(&lock);
     errno = before;
-    return error;
+    return error == HANG ? PASS : error;
 }
 
 /* Carries out a verdict. Returns 1 and sets errno if the call fails. */

@@ -193,6 +193,11 @@ impl Faults {
         self.write_control(&format!("{calls} -1 0 -1 {paths}"));
     }
 
+    /// Blocks these calls until the next fault or [`Self::clear`], in place of the previous fault.
+    pub fn hang(&mut self, calls: &str, paths: &str) {
+        self.write_control(&format!("{calls} -3 0 -1 {paths}"));
+    }
+
     /// Removes the fault.
     pub fn clear(&mut self) {
         self.write_control("none 0 0 0 none");

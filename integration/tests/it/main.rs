@@ -7,6 +7,7 @@ mod cluster;
 mod cluster_corruption;
 mod cluster_days;
 mod cluster_groups;
+mod cluster_half_failures;
 mod cluster_metrics;
 mod cluster_recovery;
 mod cluster_restarts;

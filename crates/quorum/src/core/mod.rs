@@ -480,6 +480,12 @@ impl QuorumCore {
         self.config.can_vote && self.membership.voters().is_only(self.config.local.key)
     }
 
+    /// True if this node leads, and the other voters are enough to elect a successor.
+    pub(crate) fn is_replaceable_leader(&self) -> bool {
+        matches!(self.role, Role::Leader(_))
+            && self.other_voters().len() > self.membership.voters().0.len() / 2
+    }
+
     /// Name of the present role.
     pub fn role_name(&self) -> RoleName {
         match &self.role {

@@ -33,6 +33,16 @@ fn the_only_voter_leads_at_once() {
 }
 
 #[test]
+fn a_leader_is_replaceable_only_if_the_others_are_a_majority() {
+    for count in 1..=4 {
+        let (world, leader) = settled(count);
+        for id in 1..=count {
+            assert_eq!(world.core(id).is_replaceable_leader(), id == leader && count >= 3, "{id} of {count}");
+        }
+    }
+}
+
+#[test]
 fn voters_elect_a_leader_and_replicate() {
     for count in [2, 3, 5] {
         let (mut world, leader) = settled(count);
