@@ -110,7 +110,8 @@ impl Worker {
         match serde_json::from_slice(&self.body).map_err(io::Error::from)? {
             Reply::Failed(error) => Err(error),
             reply @ (Reply::Sources(_)
-            | Reply::Columns { .. }
+            | Reply::Columns(_)
+            | Reply::Warning(..)
             | Reply::Describe(_)
             | Reply::Enough(_)
             | Reply::Done) => Ok(Some(reply)),
@@ -120,18 +121,26 @@ impl Worker {
     /// Passes the result to the sink, after all topics were sent.
     pub async fn result(mut self, sink: &mut impl Sink, inputs: &mut [Input]) -> Result<(), Error> {
         self.flush().await?;
-        let Some(Reply::Columns { columns, warnings }) = self.receive().await? else {
+        let Some(Reply::Columns(columns)) = self.receive().await? else {
             return Err(out_of_order());
         };
-        warnings.into_iter().for_each(|(index, warning)| inputs[index].doubts.push(warning));
         sink.begin(distinct(columns.iter().map(|(name, _)| name.as_str())))?;
-        while self.receive().await?.is_none() {
-            let values = wire::values(&self.body).zip(&columns);
-            if sink.row(values.map(|(value, (_, json))| cell(value, *json)).collect())?.is_break() {
-                break;
+        loop {
+            match self.receive().await? {
+                Some(Reply::Warning(index, warning)) => match inputs.get_mut(index) {
+                    Some(input) => input.doubts.push(warning),
+                    // Warnings belong to topics, and this query has none.
+                    None => return Err(Error::Failed(warning)),
+                },
+                Some(_) => return Ok(()),
+                None => {
+                    let values = wire::values(&self.body).zip(&columns);
+                    if sink.row(values.map(|(value, (_, json))| cell(value, *json)).collect())?.is_break() {
+                        return Ok(());
+                    }
+                }
             }
         }
-        Ok(())
     }
 }
 

@@ -44,11 +44,9 @@ pub(crate) enum Reply {
     Enough(bool),
     Sources(Vec<Source>),
     /// The rows follow.
-    Columns {
-        columns: Vec<(String, Option<Json>)>,
-        /// With the index of their source.
-        warnings: Vec<(usize, String)>,
-    },
+    Columns(Vec<(String, Option<Json>)>),
+    /// With the index of its source. It follows the columns, and precedes the rows that it concerns.
+    Warning(usize, String),
     Done,
     Failed(Error),
 }

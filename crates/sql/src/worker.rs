@@ -16,7 +16,7 @@ use crate::database::{self, Tables};
 use crate::error::Error;
 use crate::fields::Topic;
 use crate::functions::exact::{show_decimal, unpack_decimal};
-use crate::functions::show_time;
+use crate::functions::{SKIPPED, show_time};
 use crate::plan::{plan, restrict};
 use crate::rewrite::{Rewritten, rewrite};
 use crate::supervisor::Limits;
@@ -179,9 +179,17 @@ fn execute(
         *json = Some(Json::Decimals);
     }
     let mut statement = database.prepare(&rewritten.sql)?;
-    output.reply(&Reply::Columns { columns, warnings: rewritten.warnings.into_iter().collect() })?;
-    let (mut rows, mut frame) = (statement.raw_query(), Frame::default());
-    while let Some(row) = rows.next()? {
+    output.reply(&Reply::Columns(columns))?;
+    let warn = |(topic, warning): &(usize, String)| output.reply(&Reply::Warning(*topic, warning.clone()));
+    rewritten.warnings.iter().try_for_each(warn)?;
+    let (mut rows, mut frame, mut skipped) = (statement.raw_query(), Frame::default(), None);
+    loop {
+        let row = rows.next()?;
+        if skipped.is_none() {
+            skipped = SKIPPED.get();
+            skipped.map(warn).transpose()?;
+        }
+        let Some(row) = row else { return Ok(()) };
         for (index, kind) in types.iter().enumerate() {
             let value = row.get_ref(index)?;
             let shown = value.as_blob().ok().and_then(|packed| match kind.scale() {
@@ -195,5 +203,4 @@ fn execute(
         }
         frame.move_to(&mut *output.lock())?;
     }
-    Ok(())
 }

@@ -3,6 +3,8 @@
 mod aggregates;
 pub mod exact;
 
+use std::sync::OnceLock;
+
 use bigdecimal::{BigDecimal, RoundingMode, ToPrimitive as _, Zero as _};
 use rusqlite::functions::{Context, FunctionFlags};
 use rusqlite::types::{Value, ValueRef};
@@ -28,6 +30,9 @@ const LAST_JULIAN_DAY: f64 = 5_373_484.5;
 
 /// How Debezium writes the ends of time with a zone.
 const INFINITIES: [(&str, i128); 2] = [("-infinity", i128::MIN), ("infinity", i128::MAX)];
+
+/// The warning for the first word that the query of this process has skipped, with the index of its topic.
+pub static SKIPPED: OnceLock<(usize, String)> = OnceLock::new();
 
 type Scalar = fn(&Context<'_>) -> Result<Value>;
 
@@ -118,7 +123,22 @@ pub fn register(database: &Connection, limits: Limits) -> Result<()> {
             }
         })?;
     }
+    database.create_scalar_function("klamm_number", 3, PURE, |call| number_unless_word(call))?;
     aggregates::register(database, limits)
+}
+
+/// Takes a value, the result for a text without digits, and the index of the value's topic.
+fn number_unless_word(call: &Context<'_>) -> Result<Value> {
+    let value = call.get_raw(0);
+    number(value).or_else(|error| {
+        let word = value.as_str().ok().filter(|text| exact::is_placeholder(text)).ok_or(error)?;
+        let topic = call.get::<u32>(2)? as usize;
+        SKIPPED.get_or_init(|| {
+            let rule = "aggregates skip such values, and they are neither less nor greater than a number";
+            (topic, format!("'{word:.80}' is not a number: {rule}"))
+        });
+        call.get(1)
+    })
 }
 
 /// The path within the payload, if the JSON is a Connect envelope and the path starts with a field.

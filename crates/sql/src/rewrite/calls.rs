@@ -92,6 +92,8 @@ impl<'a> Rewriter<'a, '_> {
             ("sum" | "avg" | "stddev" | "stddev_pop" | "stddev_samp", [term]) => {
                 *term = if matches!(first, Type::Key(_) | Type::Blob) {
                     term.wrap("klamm_number(", ")", Type::Number)
+                } else if first == Type::Unknown {
+                    term.number_or("NULL")
                 } else {
                     term.numeric()?
                 };
@@ -100,6 +102,10 @@ impl<'a> Rewriter<'a, '_> {
                     name.insert_str(0, "klamm_");
                 }
                 kind
+            }
+            ("median", [term]) if first == Type::Unknown => {
+                *term = term.number_or("NULL");
+                Type::Number
             }
             ("abs", _) if first.scale().is_some() => {
                 name.insert_str(0, "klamm_");

@@ -16,7 +16,8 @@ const SAMPLE: usize = 1_000;
 pub enum Test {
     /// Values without a schema may differ in type, and are then unequal.
     Equality,
-    Order,
+    /// With the index of the operand that has to be the greatest.
+    Order(usize),
 }
 
 /// Values of different classes are never equal without a conversion.
@@ -51,7 +52,7 @@ impl<'a> Rewriter<'a, '_> {
         }
         self.question_envelope_keys(&Vec::from_iter(&*terms));
         self.admit_placeholders(terms, test);
-        if test == Test::Order {
+        if test != Test::Equality {
             self.question_times(terms);
             if self.order_texts_as_times(terms) {
                 return Ok(());
@@ -111,7 +112,7 @@ impl<'a> Rewriter<'a, '_> {
             }
         }
         let is_lenient = test == Test::Equality && has(|kind| matches!(kind, Type::Unknown | Type::Json(_)));
-        for term in terms {
+        for (index, term) in terms.iter_mut().enumerate() {
             if let Some(text) = term
                 .literal
                 .as_ref()
@@ -126,6 +127,9 @@ impl<'a> Rewriter<'a, '_> {
                 number.decimal()
             } else if [Type::Number, Type::MILLISECONDS].contains(&number.kind) {
                 number
+            } else if let (Test::Order(greatest), Type::Unknown) = (test, number.kind) {
+                // The infinity that fails the test. NULL would fail its negation too.
+                number.number_or(if index == greatest { "-9e999" } else { "9e999" })
             } else {
                 number.wrap(if is_lenient { "klamm_try_number(" } else { "klamm_number(" }, ")", Type::Number)
             };

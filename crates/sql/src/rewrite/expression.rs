@@ -38,7 +38,7 @@ impl<'a> Rewriter<'a, '_> {
             Expr::Binary(left, operator, right) => self.binary(left, *operator, right)?,
             Expr::Unary(operator, operand) => unary(*operator, &self.term(operand)?)?,
             Expr::Between { lhs, not, start, end } => {
-                let all = self.operands(&[lhs, start, end], Test::Order)?;
+                let all = self.operands(&[lhs, start, end], Test::Order(2))?;
                 number(format!("{}{} BETWEEN {} AND {}", all[0].sql, negation(*not), all[1].sql, all[2].sql))
             }
             Expr::InList { lhs, not, rhs: Some([Expr::Subquery(rhs)]) }
@@ -194,9 +194,8 @@ impl<'a> Rewriter<'a, '_> {
             O::Equals | O::NotEquals | O::Is | O::IsNot => {
                 (self.operands(&[left, right], Test::Equality)?, Type::Number)
             }
-            O::Less | O::LessEquals | O::Greater | O::GreaterEquals => {
-                (self.operands(&[left, right], Test::Order)?, Type::Number)
-            }
+            O::Less | O::LessEquals => (self.operands(&[left, right], Test::Order(1))?, Type::Number),
+            O::Greater | O::GreaterEquals => (self.operands(&[left, right], Test::Order(0))?, Type::Number),
         };
         if let (O::Equals | O::Is, Some(one), Some(other)) = (operator, &terms[0].origin, &terms[1].origin) {
             self.done.joined.extend([one.clone(), other.clone()]);

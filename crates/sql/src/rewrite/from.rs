@@ -29,6 +29,10 @@ pub struct Relation<'a> {
     pub merged: Vec<String>,
     /// Its index in the reads of topics, if a condition can narrow it.
     pub read: Option<usize>,
+    /// True in a nested join with merged columns, which SQLite moves to other places in `*`.
+    pub is_reordered: bool,
+    /// Aliases of the joins in parentheses around it.
+    joins: Vec<String>,
     topic: Option<usize>,
 }
 
@@ -44,6 +48,20 @@ fn find<'c, 'a>(columns: &'c Columns<'a>, name: &str) -> Option<&'c Term<'a>> {
 
 pub fn alias(alias: Option<&As<'_>>) -> Option<String> {
     alias.map(|(As::As(name) | As::Elided(name))| folded(name.0))
+}
+
+/// The alias after parentheses renames a single table. The tables of a join keep their own names too.
+fn nest(relations: &mut [Relation<'_>], alias: Option<String>) {
+    let is_reordered = relations.iter().any(|relation| !relation.merged.is_empty());
+    match (relations, alias) {
+        ([only], Some(alias)) => only.name = alias,
+        (relations, alias) => {
+            for relation in relations {
+                relation.is_reordered |= is_reordered;
+                relation.joins.extend(alias.clone());
+            }
+        }
+    }
 }
 
 pub fn is_boolean(name: &str) -> bool {
@@ -75,10 +93,12 @@ impl<'a> Rewriter<'a, '_> {
     pub(super) fn column(&mut self, expression: &Expr<'_>, may_mean_field: bool) -> Result<Term<'a>> {
         let (sql, (table, name)) = (expression.to_string(), reference(expression).unwrap_or_default());
         for (level, scope) in self.scopes.iter().rev().enumerate() {
-            for relation in scope
-                .relations
-                .iter()
-                .filter(|relation| table.as_ref().is_none_or(|table| *table == relation.name))
+            let by_name =
+                |relation: &&Relation<'_>| table.as_ref().is_none_or(|table| *table == relation.name);
+            let by_join =
+                |relation: &&Relation<'_>| table.as_ref().is_some_and(|table| relation.joins.contains(table));
+            for relation in
+                scope.relations.iter().filter(by_name).chain(scope.relations.iter().filter(by_join))
             {
                 if let Some(topic) =
                     relation.topic.filter(|topic| may_mean_field && self.topics[*topic].hides(&name))
@@ -192,12 +212,13 @@ impl<'a> Rewriter<'a, '_> {
                         name,
                     )
                 }
-                SelectTable::Sub(_, Some(_)) => {
-                    return refuse("a join in parentheses cannot have an alias: write (SELECT … FROM …)");
-                }
                 SelectTable::Sub(inner, name) => {
                     pieces.push((" (".to_owned(), None));
                     pieces.extend(self.tables(inner)?);
+                    // SQLite ignores parentheses around the first tables, unless they have an alias.
+                    if operator.is_some() || name.is_some() {
+                        nest(&mut self.scope().relations[before..], alias(name.as_ref()));
+                    }
                     (")".to_owned(), None, name)
                 }
             };

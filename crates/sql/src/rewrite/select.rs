@@ -301,6 +301,11 @@ impl<'a> Rewriter<'a, '_> {
                     .iter()
                     .filter(|(name, _)| table.is_some() || !relation.merged.contains(name))
                 {
+                    if table.is_none() && relation.is_reordered && term.kind.is_packed() {
+                        return refuse(format!(
+                            "{name} is in a join in parentheses: name the columns instead of *"
+                        ));
+                    }
                     outputs.push(Output {
                         name: name.clone(),
                         written: String::new(),

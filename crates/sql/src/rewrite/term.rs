@@ -196,6 +196,12 @@ impl<'a> Term<'a> {
         self.scalar().cloned()
     }
 
+    /// The number in a field without a schema, or `otherwise` for a word such as `n/a`, which gets a warning.
+    pub fn number_or(&self, otherwise: &str) -> Self {
+        let topic = self.origin.as_ref().map_or(0, |origin| origin.topic);
+        self.wrap("klamm_number(", &format!(", {otherwise}, {topic})"), Type::Number)
+    }
+
     pub fn scalar(&self) -> Result<&Self> {
         let (Type::Json(shape), true) = (self.kind, self.kind.is_structure()) else { return Ok(self) };
         let member = shape.fields().first().map_or("…", |field| &field.name);

@@ -95,6 +95,11 @@ async fn values_keep_their_meaning() {
             "0.3|1|1|1|1",
         ),
         ("select count(*) from t join j on t.id = j.id", "2"),
+        (
+            "select x.amount, t.day, x.s from (j join t on t.id = j.id) x where x.amount < 1",
+            "0.10|1970-01-01|a",
+        ),
+        ("select x.amount from (t a) x where x.id = 1", "0.10"),
         ("select median(id), stddev(id), stddev(nullif(id > 2, 0)) from t", "2.0|1.0|NULL"),
         ("select median(id) over (order by id desc rows 1 preceding) from t", "3.0 2.5 1.5"),
         ("select day + 30, day + 30 < at, round(amount / 4, 2) from t where id = 1", "1970-01-31|1|0.03"),
@@ -220,7 +225,10 @@ async fn what_has_no_meaning_is_refused() {
         ("select 1 from t where time(at) > '9:00'", "write it as"),
         ("select strftime(at, '%Y') from t", "format comes first"),
         ("select at - 1 from t", "not a number"),
-        ("select sum(s) from j", "'a' is not a number"),
+        ("select sum(lower(s)) from j", "'a' is not a number"),
+        ("select sum(at) from j", "'2026-01-01T00:00:00Z' is not a number"),
+        ("select 1 from j where at > 5", "'2026-01-01T00:00:00Z' is not a number"),
+        ("select * from ((select amount, id from t) join (select 1 id) using (id)) x", "instead of *"),
         ("select sum(value) from t", "select a member"),
         ("select date(timestamp / 1000) from t", "needs a unit"),
         ("select 1 from t join j using (id)", "compare them with ON"),
@@ -268,6 +276,31 @@ async fn what_has_no_meaning_is_refused() {
     assert!(table.inputs.iter().flat_map(|input| input.warnings()).any(|text| text.contains("no times")));
     let table = run("select value->>'$.payload.amuont' from t", topics()).await;
     assert!(table.inputs[0].warnings()[0].contains("no field 'amuont'"));
+}
+
+#[tokio::test]
+async fn words_among_numbers_without_a_schema_are_skipped_with_a_warning() {
+    for (sql, expected, warnings) in [
+        ("select count(*) from t where value->>'code' between 400 and 499", "1", 1),
+        ("select count(*) from t where code not between 400 and 499", "2", 1),
+        ("select sum(code < 400), sum(code >= 400), sum(400 > code), sum(400 <= code) from t", "1|1|1|1", 1),
+        ("select sum(300 between code and 500), sum(300 between 0 and code) from t", "1|1", 1),
+        ("select 1 from t where code > 500", "", 1),
+        ("select sum(value->>'qty'), avg(value->>'qty'), median(value->>'qty') from t", "5|2.5|2.5", 1),
+        ("select sum(qty) from t where code > 0 and code != 'timeout'", "5", 0),
+    ] {
+        let records = values(&[
+            br#"{"code":200,"qty":2}"#,
+            br#"{"code":404,"qty":3}"#,
+            br#"{"code":"timeout","qty":""}"#,
+        ]);
+        let table = run(sql, records).await;
+        assert_eq!(
+            (&*rows(&table).join(" "), table.inputs[0].warnings().len()),
+            (expected, warnings),
+            "{sql}"
+        );
+    }
 }
 
 #[tokio::test]
