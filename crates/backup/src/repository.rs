@@ -55,13 +55,14 @@ impl Repository {
 
     /// Takes a path or a URL. It sends no request, but checks the settings of an object store.
     pub fn at(given: &Path, allows_instance_credentials: bool, runtime: Handle) -> Result<Self> {
-        let (text, is_path) = (given.to_string_lossy(), local_path::check("the backup", given).is_ok());
-        if let Some(path) = text.strip_prefix("file:///").map(|path| Path::new("/").join(path)) {
-            return Ok(Self::in_directory(&path, runtime));
-        } else if is_path {
+        if local_path::check("the backup", given).is_ok() {
             return Ok(Self::in_directory(given, runtime));
         }
-        let location = Location::parse(&text).or_else(|error| failed(format!("the backup: {error}")))?;
+        let text = given.to_string_lossy();
+        let location = Location::of_url(&text).or_else(|error| failed(format!("the backup: {error}")))?;
+        if let Some(path) = location.directory() {
+            return Ok(Self::in_directory(path, runtime));
+        }
         let location = location.with_instance_credentials(allows_instance_credentials);
         let (bucket, shown) = (open_bucket(&location)?, text.trim_end_matches('/').to_owned());
         Ok(Self { location, bucket: bucket.into(), directory: None, shown, runtime })

@@ -56,11 +56,24 @@ fn no_command_takes_a_url_for_a_directory() {
         for (url, cause) in [
             ("s3://user:hidden@bucket", "the backup: "),
             ("s4://bucket", "the backup: "),
+            ("s3//bucket", "without its colon"),
             ("s3://bucket", "AWS_ACCESS_KEY_ID"),
         ] {
             assert_refused(&line.replace("URL", url), &[], cause);
         }
     }
+}
+
+#[test]
+fn a_bucket_without_its_colon_is_a_directory_only_if_an_earlier_release_has_created_it() {
+    let options = "--remote s3//tier/kafka --data-dir data";
+    for command in ["restore", BROKER] {
+        assert_refused(&format!("{command} {options}"), &[], "without its colon");
+    }
+    let scratch = TempDir::new().expect("a temporary directory");
+    fs::create_dir_all(scratch.path().join("s3/tier/kafka")).expect("a directory");
+    let (_, log) = run(scratch.path(), &format!("{BROKER} {options}"), &[]);
+    assert!(log.contains("tiered storage is on the local disk") && log.contains("metadata loaded"), "{log}");
 }
 
 #[test]

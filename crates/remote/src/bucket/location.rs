@@ -1,13 +1,15 @@
 //! Location of tiered storage: from a URL, or from the keys of one of Kafka's plugins.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use klamm_base::process::local_path;
 use klamm_config::remote::{AIVEN, PLUGIN, URL};
 use klamm_config::{BrokerConfig, ConfigError};
 
 pub(super) const INSTANCE_CREDENTIALS: &str = "klamm.remote.instance.credentials";
+/// Subject of the messages of [`local_path`].
+const NO_URL: &str = "a location without ://";
 
 /// Kind of an object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,6 +92,12 @@ impl Location {
             (None, Some(AIVEN)) => Self::of_aiven(&mut keys)?,
             (None, _) => Self { layout: Layout::Files, ..Self::at(directory(&mut keys, "dir")?, "")? },
         };
+        if let Some(Err(problem)) = location.directory().map(|path| local_path::check(NO_URL, path)) {
+            klamm_base::warn!(
+                problem,
+                "tiered storage is on the local disk: copy the directory to the bucket and correct the URL, or begin the path with ./"
+            );
+        }
         location.unused = keys.into_keys().map(str::to_owned).collect();
         Ok(Some(location.with_instance_credentials(config.is_enabled(INSTANCE_CREDENTIALS))))
     }
@@ -98,7 +106,26 @@ impl Location {
     ///
     /// # Errors
     /// Anything else. The message does not repeat it, as it may hold a password.
-    pub fn parse(url: &str) -> Result<Self, ConfigError> {
+    pub fn parse(text: &str) -> Result<Self, ConfigError> {
+        let path = Path::new(text);
+        // Stricter than for other directories: `minio:9000` is an endpoint, and a properties file keeps `~`.
+        let has_host =
+            text.contains("://") || text.split('/').next().is_some_and(|first| first.contains(':'));
+        if text.is_empty()
+            || text.starts_with('~')
+            || has_host
+            || local_path::check_unless_present(NO_URL, path).is_err()
+        {
+            return Self::of_url(text);
+        }
+        Ok(Self::of_directory(path))
+    }
+
+    /// Like [`Self::parse`], but takes a directory only as `file:///PATH`.
+    ///
+    /// # Errors
+    /// Anything but such a URL.
+    pub fn of_url(url: &str) -> Result<Self, ConfigError> {
         let invalid = |problem: &str| {
             ConfigError(format!(
                 "{problem}: expected s3://BUCKET/PREFIX, az://CONTAINER/PREFIX, gs://BUCKET/PREFIX or a directory"
@@ -112,11 +139,11 @@ impl Location {
                 return Self::at(Place::Directory(path.into()), "");
             }
             None if url.starts_with('~') => return Err(invalid("only a shell expands ~")),
-            // Catches `s3:/bucket`, which would silently become a directory.
-            None if !url.is_empty() && !url.split('/').next().is_some_and(|first| first.contains(':')) => {
-                return Self::at(Place::Directory(url.into()), "");
+            Some(_) | None => {
+                let problem =
+                    local_path::check(NO_URL, Path::new(url)).err().filter(|_| !url.contains("://"));
+                return Err(invalid(problem.as_deref().unwrap_or("unknown kind of location")));
             }
-            Some(_) | None => return Err(invalid("unknown kind of location")),
         };
         let (bucket, prefix) =
             rest.trim_end_matches('/').split_once('/').unwrap_or((rest.trim_end_matches('/'), ""));
@@ -128,8 +155,13 @@ impl Location {
     }
 
     /// Takes any path.
-    pub fn of_directory(path: &std::path::Path) -> Self {
+    pub fn of_directory(path: &Path) -> Self {
         Self::without_prefix(Place::Directory(path.to_owned()))
+    }
+
+    /// Returns `None` for an object store.
+    pub fn directory(&self) -> Option<&Path> {
+        if let Place::Directory(path) = &self.place { Some(path) } else { None }
     }
 
     /// Allows or forbids credentials from the cloud's instance metadata service.
