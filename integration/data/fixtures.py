@@ -1,9 +1,10 @@
-"""Code shared by the make-format-N scripts, and the fixtures that several formats have.
+"""Code shared by the make-… scripts, and the fixtures that several formats have.
 
 integration/tests/it/stored_data/generated.rs has the same rule for the records as `value` here.
 """
 
 import atexit
+import http.client
 import json
 import os
 import re
@@ -24,8 +25,16 @@ FIRST_TIMESTAMP = 1_700_000_000_000
 # Values of 4 KB and more go to blob files, the others stay in the WAL and the SST files.
 SIZES = (100, 2_000, 16_000, 100_000)
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qg"
+REGISTRY = "--schema-registry=127.0.0.1:0"
+# Lets a client without a login create ACLs.
+AUTHORIZER = (
+    "--override=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "--override=super.users=User:ANONYMOUS",
+)
 SCRATCH = Path(tempfile.mkdtemp())
 atexit.register(shutil.rmtree, SCRATCH, True)
+# Variables for every klamm process.
+ENVIRONMENT = {}
 
 
 def value(topic, offset):
@@ -83,7 +92,17 @@ def binary():
 
 
 def klamm(*arguments):
-    return subprocess.run([binary(), *map(str, arguments)], check=True, stdout=subprocess.PIPE, text=True).stdout
+    command = [binary(), *map(str, arguments)]
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, env=ENVIRONMENT).stdout
+
+
+def backdate():
+    """Sets klamm's clock to an hour after the records, so that a test which depends on the date fails at once."""
+    library, conditions = SCRATCH / "disk.so", SCRATCH / "conditions"
+    source = Path(__file__).resolve().parents[1] / "src/faults/disk.c"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
+    conditions.write_bytes(pack("=qqq", 0, FIRST_TIMESTAMP // 1000 + 3600 - int(time.time()), 0))
+    ENVIRONMENT.update(LD_PRELOAD=str(library), CONDITIONS=str(conditions))
 
 
 class Client:
@@ -138,10 +157,16 @@ class Node:
     def __init__(self, data, *options, **environment):
         self.log = Path(tempfile.mkdtemp(dir=SCRATCH)) / "log"
         listen = () if "--config" in options else ("--listen", "127.0.0.1:0")
-        command = [binary(), "--data-dir", data, *listen, "--admin-listen", "127.0.0.1:0", *options]
-        with self.log.open("w") as log:
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment)
+        self.command = [binary(), "--data-dir", data, *listen, "--admin-listen", "127.0.0.1:0", *options]
+        self.environment = ENVIRONMENT | environment
+        self.start()
         atexit.register(self.kill)
+
+    def start(self):
+        with self.log.open("w") as log:
+            self.process = subprocess.Popen(
+                self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self.environment
+            )
 
     def connect(self):
         def ready():
@@ -275,6 +300,66 @@ def dump(data):
     node.stop()
 
 
+def configure(client, topic, settings):
+    client.tool("configs", "--alter", "--topic", topic, "--add-config", settings)
+
+
+def fill_registry(node):
+    """The versions in format-3-schemas.json, with settings and deletions."""
+    address = re.search(r"schema-registry=http://(\S+)", node.log.read_text())[1]
+    connection = http.client.HTTPConnection(address, timeout=PATIENCE_S)
+
+    def call(method, path, body=None):
+        connection.request(method, path, body and json.dumps(body), {"Content-Type": "application/json"})
+        response = connection.getresponse()
+        answer = json.load(response)
+        assert response.status == 200, f"{method} {path}: {answer}"
+        return answer
+
+    for entry in json.loads(Path(__file__).with_name("format-3-schemas.json").read_text()):
+        answer = call("POST", f"/subjects/{entry['subject']}/versions", entry["definition"])
+        assert (answer["id"], answer["version"]) == (entry["id"], entry["version"]), answer
+    call("PUT", "/config", {"compatibility": "FULL"})
+    call("PUT", "/config/sales-value", {"compatibility": "FORWARD_TRANSITIVE", "normalize": True})
+    call("PUT", "/config/money", {"compatibility": "NONE"})
+    call("PUT", "/mode/point", {"mode": "READONLY"})
+    call("DELETE", "/config/money")
+    for path in ("sales-value/versions/1", "retired", "erased", "erased?permanent=true"):
+        call("DELETE", f"/subjects/{path}")
+    connection.close()
+
+
+def add_carol(client, topic):
+    """A user and an ACL that an administrator created, which no option revokes."""
+    client.tool("configs", "--alter", "--add-config", "SCRAM-SHA-256=[password=carol-secret]", "--user", "carol")
+    client.tool("acls", "--add", "--allow-principal", "User:carol", "--operation", "Read", "--topic", topic)
+
+
+def grant(data):
+    """Users and ACLs from --user and --allow; also carol and a share group."""
+    node = Node(data, *AUTHORIZER)
+    client = node.connect()
+    fill_shared(client)
+    add_carol(client, "private")
+    node.stop()
+    users = [f"--user={user}:{user}-secret" for user in ("admin", "alice", "bob")]
+    rules = [f"--allow={rule}" for rule in ("admin: all", "alice: read job*", "bob: read private")]
+    node = Node(data, *users, *rules)
+    node.connect()
+    node.stop()
+
+
+def fill_beside_orders(node, client):
+    """The contents that a backup and a tiered directory have in common, once `orders` has 20 records."""
+    client.create("plain")
+    client.produce(["plain"], range(20))
+    client.commit("billing", "orders", 15)
+    add_carol(client, "orders")
+    fill_registry(node)
+    client.delete_before("orders", 3)
+    client.produce(["orders"], range(20, 25))
+
+
 def anonymous(entry):
     """Leaves out the owner, and RocksDB's info log, which describes the machine."""
     if Path(entry.name).match("store/LOG*"):
@@ -284,17 +369,18 @@ def anonymous(entry):
     return entry
 
 
-def main(usage, version, fixtures):
+def main(usage, version, fixtures, prefix=None):
     """Writes the archives that the command line names, or all."""
     by_name = {make.__name__.replace("_", "-"): make for make in fixtures}
     if len(sys.argv) < 2 or not set(sys.argv[2:]) <= set(by_name):
         sys.exit(f"{usage}\nNames: {', '.join(by_name)}")
+    prefix = prefix or f"format-{version}"
     for name in sys.argv[2:] or by_name:
         directory = SCRATCH / name
         by_name[name](directory)
         for properties in directory.rglob("meta.properties"):
             assert f"klamm.format={version}\n" in properties.read_text(), f"{binary()} does not write format {version}"
-        archive = Path(__file__).with_name(f"format-{version}-{name}.tar.gz")
+        archive = Path(__file__).with_name(f"{prefix}-{name}.tar.gz")
         with tarfile.open(archive, "w:gz") as tar:
             tar.add(directory, ".", filter=anonymous)
         print(f"{archive.name}: {archive.stat().st_size // 1000} KB")

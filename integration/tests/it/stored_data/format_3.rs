@@ -16,7 +16,7 @@ use super::generated::{
 use super::{COMMITTED, Examples, Fixture, PATIENCE, check, configured, offset_at, read, schemas, topics};
 
 /// Options that turn logins and ACLs on.
-const ADMIN: [&str; 2] = ["--user=admin:admin-secret", "--allow=admin: all"];
+pub(super) const ADMIN: [&str; 2] = ["--user=admin:admin-secret", "--allow=admin: all"];
 /// Must match the stored `__remote_log_metadata`.
 const METADATA_PARTITIONS: &str = "--override=rlmm.config.remote.log.metadata.topic.num.partitions=2";
 const CENTURY_MS: &str = "3153600000000";
@@ -95,13 +95,17 @@ fn the_registry_has_its_schemas_settings_and_deletions() {
 }
 
 /// Topics that a user sees; `None` if the login fails.
-fn visible_to(broker: &Klamm, user: &str) -> Option<String> {
+pub(super) fn visible_to(broker: &Klamm, user: &str) -> Option<String> {
     topics_of(broker, "SCRAM-SHA-256", user, &format!("{user}-secret"))
 }
 
 #[test]
 fn users_and_rules_that_are_no_longer_in_the_options_are_revoked() {
-    let fixture = Fixture::unpack("format-3-granted");
+    check_revocation(&Fixture::unpack("format-3-granted"));
+}
+
+/// Starts without bob, and without the rule for alice.
+pub(super) fn check_revocation(fixture: &Fixture) {
     let mut broker = fixture.serve(&[ADMIN.as_slice(), &["--user=alice:alice-secret"]].concat());
     across_restarts(&mut broker, |broker| {
         assert_eq!(visible_to(broker, "bob"), None);
@@ -149,7 +153,7 @@ fn users_and_rules_of_granted_json_are_still_revoked_after_a_restore() {
 }
 
 /// Runs `klamm restore` with these arguments into a new directory.
-fn restore(source: &str) -> Fixture {
+pub(super) fn restore(source: &str) -> Fixture {
     let restored = Fixture::empty();
     klamm(&format!("restore {source} --data-dir {}", restored.path().display()));
     restored
@@ -171,7 +175,11 @@ fn check_filled(broker: &Klamm, orders: Range<u16>, plain: Range<u16>) {
 
 #[test]
 fn a_backup_is_restored() {
-    let backup = Fixture::unpack("format-3-backup");
+    check_backup(&Fixture::unpack("format-3-backup"));
+}
+
+/// Restores the newest backup of a location.
+pub(super) fn check_backup(backup: &Fixture) {
     let restored = restore(&backup.path().display().to_string());
     let mut broker = restored.serve(&[&schemas::option()]);
     across_restarts(&mut broker, |broker| check_filled(broker, 3..25, 0..20));

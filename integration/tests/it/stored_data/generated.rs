@@ -160,12 +160,17 @@ pub(super) fn check_share_group(fixture: &Fixture) {
 }
 
 pub(super) fn start_cluster(fixture: &Fixture) -> Cluster {
+    let mut cluster = prepare_cluster(fixture);
+    cluster.launch_all(3);
+    cluster
+}
+
+pub(super) fn prepare_cluster(fixture: &Fixture) -> Cluster {
     let layout = Layout::three(Kind::Klamm, Voters::Fixed).with(FOREVER.0, FOREVER.1);
-    let mut cluster = Cluster::prepare(layout);
+    let cluster = Cluster::prepare(layout);
     for node in &cluster.nodes {
         fs::rename(fixture.path().join(node.id.to_string()), node.data()).expect("a data directory");
     }
-    cluster.launch_all(3);
     cluster
 }
 

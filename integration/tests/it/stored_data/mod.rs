@@ -3,6 +3,7 @@
 //! `data/format-1.tar.gz` is a data directory written at commit 3289e4a, with an example of everything that users store.
 //! `data/format-1.txt` lists the records that the test does not compute.
 
+mod cd406845;
 mod format_2;
 mod format_2_crashes;
 mod format_3;
