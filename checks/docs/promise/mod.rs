@@ -1,9 +1,8 @@
 //! Compatibility of the interfaces that programs, scripts, configurations and dashboards depend on: options, tools,
 //! variables, keys, metrics, HTTP routes, make targets, Kafka's APIs, the packages and the public Rust API.
 //!
-//! `promise.txt` and `promise-rust.txt` list the released interfaces, one per line. Removing or changing one fails
-//! these tests; adding one is free. A release adds its own lines with `KLAMM_UPDATE_PROMISE=1 cargo test --lib promise`,
-//! which never removes one.
+//! `promise.txt` and `promise-rust.txt` list all interfaces, one per line, so every commit that is released guards its
+//! own. These tests fail if one is removed, changed or not listed. `make docs` adds lines, and never removes one.
 
 mod lab;
 mod macros;
@@ -21,6 +20,7 @@ use std::path::{Path, PathBuf};
 use clap::{Arg, ArgAction, Command};
 use regex::Regex;
 
+use super::UPDATE;
 use crate::{admin, api};
 use klamm_base::metrics;
 use klamm_config::broker::BROKER_KEYS;
@@ -31,9 +31,6 @@ use klamm_config::security::SECURITY_KEYS;
 use klamm_config::topic::TOPIC_KEYS;
 use klamm_config::unsupported;
 use klamm_tools as tools;
-
-/// Variable that makes the test add the current interfaces to the file.
-const UPDATE: &str = "KLAMM_UPDATE_PROMISE";
 
 /// Kinds of lines that are written by hand. `integration/lab/test_promise.py` checks them by running klamm.
 const CHECKED_BY_RUNNING: [&str; 2] = ["ready ", "runs "];
@@ -190,6 +187,13 @@ fn surface() -> BTreeSet<String> {
     command.build();
     add_command(&mut lines, "", &command);
     add_tools(&mut lines);
+    // Commands such as `completions` are only in the whole tree.
+    for other in crate::cli::commands::tree().get_subcommands() {
+        let name = other.get_name().trim_start_matches("kafka-");
+        if command.find_subcommand(name).is_none() && !lines.contains(&format!("command tool {name}")) {
+            add_command(&mut lines, "klamm ", other);
+        }
+    }
     add_scripts(&mut lines);
     variables::add_variables(&mut lines);
     packages::add_packages(&mut lines);
@@ -207,30 +211,53 @@ fn surface() -> BTreeSet<String> {
     lines
 }
 
-/// Checks that each line of a file in `checks/docs` is in `now` or in `aliases`, or adds `now` to the file.
-fn check(file: &str, now: &BTreeSet<String>, aliases: &BTreeSet<String>) {
-    let file = root().join("checks/docs").join(file);
-    let released = fs::read_to_string(&file).expect("the promise can be read");
-    let released: BTreeSet<String> = released.lines().map(str::to_owned).collect();
-    if std::env::var_os(UPDATE).is_some() {
-        let all: Vec<&str> = released.union(now).map(String::as_str).collect();
-        fs::write(file, all.join("\n") + "\n").expect("the promise can be written");
-        return;
-    }
-    let gone = released.difference(now).filter(|line| !aliases.contains(*line));
+/// Describes the listed lines that are neither in `now` nor in `aliases`, and the lines of `now` that are not listed.
+fn differences(listed: &BTreeSet<String>, now: &BTreeSet<String>, aliases: &BTreeSet<String>) -> String {
+    let gone = listed.difference(now).filter(|line| !aliases.contains(*line));
     let gone = gone.filter(|line| !CHECKED_BY_RUNNING.iter().any(|kind| line.starts_with(kind)));
-    let gone: Vec<&str> = gone.map(String::as_str).collect();
-    assert!(!released.is_empty());
-    assert!(gone.is_empty(), "released, but removed or changed:\n{}", gone.join("\n"));
+    let sections: [(&str, Vec<_>); 2] = [
+        (
+            "Removed or changed. Restore these; delete a line only if no release has it:",
+            gone.cloned().collect(),
+        ),
+        (
+            "Not listed. Run `make docs` to list these, or make them private:",
+            now.difference(listed).cloned().collect(),
+        ),
+    ];
+    let found = sections.iter().filter(|(_, lines)| !lines.is_empty());
+    found.map(|(title, lines)| format!("\n{title}\n{}", lines.join("\n"))).collect()
+}
+
+/// Compares a file in `checks/docs` with the current interfaces, after adding them to it for `make docs`.
+fn check(file: &str, now: &BTreeSet<String>, aliases: &BTreeSet<String>) {
+    let file = format!("checks/docs/{file}");
+    let mut listed: BTreeSet<String> = read(&file).lines().map(str::to_owned).collect();
+    if std::env::var_os(UPDATE).is_some() && !listed.is_superset(now) {
+        listed.extend(now.iter().cloned());
+        let all: Vec<&str> = listed.iter().map(String::as_str).collect();
+        fs::write(root().join(&file), all.join("\n") + "\n").expect("the promise can be written");
+    }
+    let differences = differences(&listed, now, aliases);
+    assert!(differences.is_empty(), "{file} does not match the interfaces.{differences}");
 }
 
 #[test]
-fn released_interfaces_still_exist() {
+fn removed_and_unlisted_interfaces_are_reported() {
+    let lines = |text: &str| text.split(',').map(str::to_owned).collect::<BTreeSet<_>>();
+    let report = |now| differences(&lines("a,b,alias,runs c"), &lines(now), &lines("alias,other"));
+    assert_eq!(report("a,b"), "");
+    assert!(regex(r"^\nRemoved.*\nb$").is_match(&report("a")));
+    assert!(regex(r"^\nNot listed.*`make docs`.*\nnew$").is_match(&report("a,b,new")));
+}
+
+#[test]
+fn docs_interfaces_match_their_list() {
     check("promise.txt", &surface(), &BTreeSet::new());
 }
 
 #[test]
-fn the_released_rust_api_still_exists() {
+fn docs_the_rust_api_matches_its_list() {
     let api = rust_api::rust_api(&root().join("src"));
     check("promise-rust.txt", &api.lines, &api.aliases);
 }

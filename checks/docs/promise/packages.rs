@@ -34,11 +34,13 @@ const PYTHON: &[&str] = &[
 ];
 
 /// Beginnings of the lines of items that only the package itself or pytest uses.
-const INTERNAL: [&str; 7] = [
+const INTERNAL: [&str; 9] = [
     "node binary ",
     "node records Line",
     "node records fromLine",
     "node records toLine",
+    "node settings ",
+    "python klamm/broker topic_list",
     "python klamm/pytest_plugin pytest_",
     "python klamm/records encode",
     "python klamm/records parse",
