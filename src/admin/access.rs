@@ -3,6 +3,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::{Request, State};
 use axum::http::request::Parts;
@@ -20,11 +21,13 @@ use crate::node::BrokerHandles;
 use crate::node::security::authenticator::{Attempt, Entrance, LoginFailure, Progress};
 use crate::node::security::listener::ListenerSecurity;
 use klamm_base::metrics::HTTP_LISTENER;
+use klamm_metadata::granted::HASHES;
+use klamm_metadata::image::{Credential, SecurityImage};
 use klamm_security::acl::Operation;
 use klamm_security::are_equal;
 use klamm_security::caller::Caller;
 use klamm_security::principal::Principal;
-use klamm_security::sasl::{Login, Mechanism, Refusal};
+use klamm_security::sasl::{Mechanism, Refusal};
 
 /// Permission that a route requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,28 +70,55 @@ pub(super) struct Client {
     pub(super) session: Arc<Session>,
 }
 
+/// User who has logged in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Authenticated {
+    pub(super) principal: Principal,
+    /// Time after which a Kafka client would have to log in again.
+    pub(super) lifetime: Option<Duration>,
+}
+
 /// The last password that a connection has proven. Clients send it with each request, and checking it costs a slow hash.
 #[derive(Default)]
-pub(super) struct Session(Mutex<Option<(HeaderValue, Principal, i64)>>);
+pub(super) struct Session(Mutex<Option<Proof>>);
+
+#[derive(Clone)]
+struct Proof {
+    header: HeaderValue,
+    user: Authenticated,
+    credentials: [Option<Arc<Credential>>; 2],
+    until_ms: i64,
+}
+
+fn credentials_of(user: &Authenticated, stored: &SecurityImage) -> [Option<Arc<Credential>>; 2] {
+    HASHES.map(|hash| stored.credential(hash.code(), user.principal.name()).cloned())
+}
 
 impl Session {
-    /// Time for which a changed password, or a deleted user, is still accepted on the connection.
+    /// Time after which the password is checked again.
     const LIFETIME_MS: i64 = 5_000;
 
-    /// The user, if the request has the same `Authorization` header as the login.
-    pub(super) fn user(&self, headers: &HeaderMap, now_ms: i64) -> Option<Principal> {
-        let (proven, principal, until_ms) = self.0.lock().clone()?;
+    /// The user, if the `Authorization` header and the user's stored credentials are those of the login.
+    fn user(&self, headers: &HeaderMap, stored: &SecurityImage, now_ms: i64) -> Option<Authenticated> {
+        let Proof { header, user, credentials, .. } =
+            self.0.lock().clone().filter(|proof| now_ms < proof.until_ms)?;
         let given = headers.get(header::AUTHORIZATION)?;
-        (now_ms < until_ms && are_equal(given.as_bytes(), proven.as_bytes())).then_some(principal)
+        (are_equal(given.as_bytes(), header.as_bytes()) && credentials == credentials_of(&user, stored))
+            .then_some(user)
     }
 
     /// Remembers a login by password. A token can expire, so it is checked each time.
-    pub(super) fn begin(&self, headers: &HeaderMap, principal: &Principal, now_ms: i64) {
+    fn begin(&self, headers: &HeaderMap, user: &Authenticated, stored: &SecurityImage, now_ms: i64) {
         let is_basic = |value: &&HeaderValue| {
             value.as_bytes().get(..6).is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"basic "))
         };
-        let proven = headers.get(header::AUTHORIZATION).filter(is_basic);
-        *self.0.lock() = proven.map(|proven| (proven.clone(), principal.clone(), now_ms + Self::LIFETIME_MS));
+        let header = headers.get(header::AUTHORIZATION).filter(is_basic).cloned();
+        *self.0.lock() = header.map(|header| Proof {
+            header,
+            user: user.clone(),
+            credentials: credentials_of(user, stored),
+            until_ms: now_ms + Self::LIFETIME_MS,
+        });
     }
 }
 
@@ -127,7 +157,8 @@ impl HttpUsers {
         let means: Vec<_> =
             means.iter().filter(|(listener, _)| listener.is_some()).map(|(_, name)| *name).collect();
         if means.is_empty() {
-            return "nothing, as no listener has credentials that HTTP can carry: use localhost on the broker's machine"
+            return "nothing, as no listener has credentials that HTTP can carry: use localhost on the broker's machine, \
+                    with klamm.http.trust.loopback=true"
                 .to_owned();
         }
         means.join(" or ")
@@ -135,9 +166,6 @@ impl HttpUsers {
 
     /// Logs which routes other machines can use without a login.
     pub(super) fn announce(&self, address: SocketAddr, has_authorizer: bool, routes: &[(&str, Permission)]) {
-        if address.ip().to_canonical().is_loopback() {
-            return;
-        }
         let is_open = |permission| match self.check(permission) {
             Check::None => true,
             Check::Anonymous(_) => !has_authorizer,
@@ -172,14 +200,31 @@ impl HttpUsers {
         }
     }
 
-    /// Authenticates in a task of its own. A request is dropped when its client disconnects, and a wrong password has to
-    /// be counted and logged all the same.
-    pub(super) async fn authenticate(
+    /// Authenticates, unless the connection's [`Session`] has the proof.
+    pub(super) async fn resume(
         self: &Arc<Self>,
         broker: &Arc<BrokerHandles>,
         client: &Client,
         headers: &HeaderMap,
-    ) -> Result<Principal, (StatusCode, String)> {
+    ) -> Result<Authenticated, Refused> {
+        // The image precedes the login, so that a change during the login ends the session too.
+        let (image, now_ms) = (broker.metadata.image(), broker.clock.steady_ms());
+        if let Some(user) = client.session.user(headers, &image.security, now_ms) {
+            return Ok(user);
+        }
+        let user = self.authenticate(broker, client, headers).await?;
+        client.session.begin(headers, &user, &image.security, now_ms);
+        Ok(user)
+    }
+
+    /// Authenticates in a task of its own. A request is dropped when its client disconnects, and a wrong password has to
+    /// be counted and logged all the same.
+    async fn authenticate(
+        self: &Arc<Self>,
+        broker: &Arc<BrokerHandles>,
+        client: &Client,
+        headers: &HeaderMap,
+    ) -> Result<Authenticated, (StatusCode, String)> {
         let (users, broker, client, headers) =
             (Arc::clone(self), Arc::clone(broker), client.clone(), headers.clone());
         let login = async move { users.verify(&broker, &client, &headers).await };
@@ -204,7 +249,7 @@ impl HttpUsers {
         broker: &BrokerHandles,
         client: &Client,
         headers: &HeaderMap,
-    ) -> Result<Principal, (StatusCode, String)> {
+    ) -> Result<Authenticated, (StatusCode, String)> {
         let entrance = entrance(broker, client.address);
         let login = if let Some((listener, mechanism, message)) = self.credentials(headers) {
             if self.needs_certificate(mechanism) && client.certificate.is_none() {
@@ -231,7 +276,8 @@ impl HttpUsers {
                 }
             }
         } else if let (Some(listener), Some(name)) = (&self.certificates, &client.certificate) {
-            certificate_user(listener, name, entrance).await
+            let login = certificate_user(listener, name, entrance).await;
+            login.map(|login| Authenticated { principal: login.principal, lifetime: None })
         } else {
             if headers.contains_key(header::AUTHORIZATION) {
                 let reason = "malformed Authorization header, or a scheme that no listener has".to_owned();
@@ -242,7 +288,7 @@ impl HttpUsers {
         let hint = || format!("authenticate as a user of the broker; this port accepts {}", self.means());
         let login = login.ok_or_else(|| (StatusCode::UNAUTHORIZED, hint()))?;
         entrance.succeeded();
-        Ok(login.principal)
+        Ok(login)
     }
 }
 
@@ -257,12 +303,15 @@ async fn log_in(
     mut attempt: Attempt,
     mechanism: Mechanism,
     message: Vec<u8>,
-) -> Result<Login, LoginFailure> {
+) -> Result<Authenticated, LoginFailure> {
     match attempt.step(broker, message.into()).await? {
         Progress::Complete(_, login, Some(0)) => {
             Err(LoginFailure::Refused(mechanism, Refusal::expired(&login)))
         }
-        Progress::Complete(_, login, _) => Ok(login),
+        Progress::Complete(_, login, lifetime_ms) => Ok(Authenticated {
+            principal: login.principal,
+            lifetime: lifetime_ms.map(|ms| Duration::from_millis(ms.unsigned_abs())),
+        }),
         Progress::Challenge(_) => Err(attempt
             .pending_refusal()
             .unwrap_or_else(|| LoginFailure::Protocol("incomplete login".to_owned()))),
@@ -297,7 +346,9 @@ impl Guard {
         let (principal, operation) = match check {
             Check::None => return anonymous(),
             Check::Anonymous(operation) => (Principal::anonymous(), operation),
-            Check::Login(operation) => (users.authenticate(broker, client, &parts.headers).await?, operation),
+            Check::Login(operation) => {
+                (users.authenticate(broker, client, &parts.headers).await?.principal, operation)
+            }
         };
         if !broker.can_authorize(&principal) {
             return Err((
@@ -343,14 +394,15 @@ mod tests {
     fn a_session_holds_for_the_same_password_and_a_short_time() {
         let headers =
             |value| HeaderMap::from_iter([(header::AUTHORIZATION, HeaderValue::from_static(value))]);
-        let (session, bob) = (Session::default(), Principal::user("bob"));
-        session.begin(&headers("Basic one"), &bob, 0);
-        assert_eq!(session.user(&headers("Basic one"), Session::LIFETIME_MS - 1), Some(bob.clone()));
-        assert_eq!(session.user(&headers("Basic one"), Session::LIFETIME_MS), None);
-        assert_eq!(session.user(&headers("Basic two"), 0), None);
-        assert_eq!(session.user(&HeaderMap::new(), 0), None);
-        session.begin(&headers("Bearer one"), &bob, 0);
-        assert_eq!(session.user(&headers("Bearer one"), 0), None);
+        let (session, stored) = (Session::default(), SecurityImage::default());
+        let bob = Authenticated { principal: Principal::user("bob"), lifetime: None };
+        session.begin(&headers("Basic one"), &bob, &stored, 0);
+        assert_eq!(session.user(&headers("Basic one"), &stored, Session::LIFETIME_MS - 1), Some(bob.clone()));
+        assert_eq!(session.user(&headers("Basic one"), &stored, Session::LIFETIME_MS), None);
+        assert_eq!(session.user(&headers("Basic two"), &stored, 0), None);
+        assert_eq!(session.user(&HeaderMap::new(), &stored, 0), None);
+        session.begin(&headers("Bearer one"), &bob, &stored, 0);
+        assert_eq!(session.user(&headers("Bearer one"), &stored, 0), None);
     }
 
     fn listener() -> Option<Arc<ListenerSecurity>> {

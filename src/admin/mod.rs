@@ -60,7 +60,9 @@ pub(crate) async fn run(sockets: Sockets, admin: Admin) {
     let (broker, lab) = (Arc::clone(&admin.broker), admin.routes.clone().filter(Router::has_routes));
     let mut permissions: Vec<_> = routes().iter().map(|(path, permission, _)| (*path, *permission)).collect();
     permissions.extend(lab.is_some().then_some(LAB));
-    admin.users.announce(sockets.local(), broker.access.is_some(), &permissions);
+    if !(admin.hosts.trusts_loopback && sockets.local().ip().to_canonical().is_loopback()) {
+        admin.users.announce(sockets.local(), broker.access.is_some(), &permissions);
+    }
     if admin.users.is_secured {
         // Alerts on an increase need the counters before the first failure.
         broker.metrics.listener(HTTP_LISTENER);

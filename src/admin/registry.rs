@@ -187,17 +187,12 @@ impl Service {
 
     async fn log_in(&self, client: &Client, headers: &HeaderMap) -> Result<Principal, Answer> {
         let Port { broker, users, .. } = &self.port;
-        let now_ms = broker.clock.steady_ms();
-        if let Some(principal) = client.session.user(headers, now_ms) {
-            return Ok(principal);
-        }
-        let principal = users.authenticate(broker, client, headers).await.map_err(|(status, cause)| {
+        let user = users.resume(broker, client, headers).await.map_err(|(status, cause)| {
             let code =
                 if status == StatusCode::UNAUTHORIZED { Code::Unauthenticated } else { Code::Unavailable };
             Answer::error(code, &format!("Login failed: {cause}."))
         })?;
-        client.session.begin(headers, &principal, now_ms);
-        Ok(principal)
+        Ok(user.principal)
     }
 
     async fn receive(&self, body: Body) -> Result<Bytes, Answer> {

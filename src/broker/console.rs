@@ -8,7 +8,7 @@ use crate::admin::Hosts;
 use crate::admin::console::{Policy, Served};
 use crate::node::StartError;
 use klamm_client::cluster::Cluster;
-use klamm_config::ConfigError;
+use klamm_config::{BrokerConfig, ConfigError};
 use klamm_console::{Console, Listener, Mode, NodeInfo, Settings};
 use klamm_registry_client::Client;
 
@@ -16,11 +16,11 @@ use klamm_registry_client::Client;
 pub(super) struct Prepared(Settings, Option<Arc<Client>>);
 
 /// Names under which browsers may open the node's HTTP ports.
-pub(super) fn hosts(console: Option<&Prepared>, info: &NodeInfo) -> Arc<Hosts> {
+pub(super) fn hosts(console: Option<&Prepared>, info: &NodeInfo, config: &BrokerConfig) -> Arc<Hosts> {
     let mut hosts = console.map(|console| console.0.hosts.clone()).unwrap_or_default();
     hosts.extend(info.listeners.iter().filter_map(|Listener { host, .. }| host.clone()));
     hosts.extend(klamm_base::platform::host_name());
-    Arc::new(Hosts(hosts))
+    Arc::new(Hosts { names: hosts, trusts_loopback: config.is_enabled("klamm.http.trust.loopback") })
 }
 
 impl Prepared {

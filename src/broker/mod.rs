@@ -262,7 +262,7 @@ impl Broker {
         tasks::run_isr_changes(&handles, &own_controller, &tasks);
         reload::run(&handles, &tasks).await;
         let info = NodeInfo { id: config.node_id, listeners: listeners::for_clients(&listeners) };
-        let hosts = console::hosts(console.as_ref(), &info);
+        let hosts = console::hosts(console.as_ref(), &info, &config);
         let (kafka, node) =
             listeners::serve(listeners, address, Arc::clone(&hosts), &handles, &config, &tasks);
         let progress = Arc::new(Progress::default());

@@ -1,6 +1,7 @@
 //! The console's interface to the node that serves it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 
@@ -47,6 +48,11 @@ pub enum Detail {
 pub trait Session: Send + Sync {
     /// `None` on a broker without logins.
     fn user(&self) -> Option<&str>;
+
+    /// Time for which the login holds, if `connections.max.reauth.ms` or the expiry of a token limits it.
+    fn lifetime(&self) -> Option<Duration> {
+        None
+    }
 
     /// Creates a client that acts as the user.
     fn connect(&self, config: ClientConfig) -> BoxFuture<'_, Result<Arc<Cluster>, Failure>>;

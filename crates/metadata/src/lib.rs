@@ -16,6 +16,7 @@ mod active;
 pub mod command;
 pub mod controller;
 mod follow;
+pub mod granted;
 mod handle;
 pub mod image;
 pub mod imported;

@@ -14,7 +14,7 @@ use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
 
 use super::Admin;
-use super::access::{Client, HttpUsers};
+use super::access::{Authenticated, Client, HttpUsers};
 use super::lease::Lease;
 use super::origin::{Refused, Route};
 use crate::node::schemas::RegistryUser;
@@ -60,35 +60,26 @@ impl Served {
             let reason = admin.progress.why_not_ready(broker).unwrap_or_default();
             return Err((StatusCode::SERVICE_UNAVAILABLE, format!("The node is not ready: {reason}")));
         }
-        let principal = if self.policy.needs_login {
+        let Authenticated { principal, lifetime } = if self.policy.needs_login {
             self.log_in(admin, client, parts).await?
         } else {
-            Principal::anonymous()
+            Authenticated { principal: Principal::anonymous(), lifetime: None }
         };
         let rights =
             Arc::new(RegistryUser { broker: Arc::clone(broker), principal, host: client.address.ip() });
-        Ok(User { served: Arc::clone(self), admin: Arc::clone(admin), rights })
+        Ok(User { served: Arc::clone(self), admin: Arc::clone(admin), rights, lifetime })
     }
 
-    async fn log_in(&self, admin: &Admin, client: &Client, parts: &Parts) -> Result<Principal, Refused> {
+    async fn log_in(&self, admin: &Admin, client: &Client, parts: &Parts) -> Result<Authenticated, Refused> {
         if self.users.admits_nobody() {
             let message = "The console needs a login, and no listener has credentials that HTTP can carry. Add PLAIN, \
                            SCRAM or signed OAUTHBEARER tokens to one.";
             return Err((StatusCode::FORBIDDEN, message.to_owned()));
         }
-        let now_ms = admin.broker.clock.steady_ms();
-        if let Some(principal) = client.session.user(&parts.headers, now_ms) {
-            return Ok(principal);
-        }
         let certificate = client.certificate.clone().filter(|_| self.trusts_certificates);
-        let principal = self
-            .users
-            .authenticate(&admin.broker, &Client { certificate, ..client.clone() }, &parts.headers)
-            .await;
-        let principal =
-            principal.map_err(|(status, cause)| (status, format!("The console needs a login: {cause}.")))?;
-        client.session.begin(&parts.headers, &principal, now_ms);
-        Ok(principal)
+        let user =
+            self.users.resume(&admin.broker, &Client { certificate, ..client.clone() }, &parts.headers).await;
+        user.map_err(|(status, cause)| (status, format!("The console needs a login: {cause}.")))
     }
 
     pub(super) async fn respond(&self, user: User, parts: &Parts, body: Body) -> Response {

@@ -1,6 +1,7 @@
 //! The user of a console request. Unlike on the port's other routes, a client on this machine has no privileges.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::Request;
@@ -31,6 +32,7 @@ pub(in crate::admin) struct User {
     pub(super) served: Arc<Served>,
     pub(super) admin: Arc<Admin>,
     pub(super) rights: Arc<RegistryUser>,
+    pub(super) lifetime: Option<Duration>,
 }
 
 impl User {
@@ -52,6 +54,10 @@ impl User {
 impl Session for User {
     fn user(&self) -> Option<&str> {
         self.served.policy.needs_login.then(|| self.rights.principal.name())
+    }
+
+    fn lifetime(&self) -> Option<Duration> {
+        self.lifetime
     }
 
     fn connect(&self, config: ClientConfig) -> BoxFuture<'_, Result<Arc<Cluster>, Failure>> {

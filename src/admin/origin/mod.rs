@@ -55,9 +55,14 @@ enum Host {
     Unknown,
 }
 
-/// Names of this node, which no other site controls.
+/// Hosts that this node trusts.
 #[derive(Debug)]
-pub(crate) struct Hosts(pub(crate) Vec<String>);
+pub(crate) struct Hosts {
+    /// Names of this node, which no other site controls.
+    pub(crate) names: Vec<String>,
+    /// False if no client is [local](Trust::Local). A proxy or tunnel need not leave a sign, so only the operator knows.
+    pub(crate) trusts_loopback: bool,
+}
 
 impl Hosts {
     /// Refuses a request, or tells how far to trust it. `has_login` is true if remote clients of the route must log in.
@@ -90,7 +95,7 @@ impl Hosts {
         // A scraper on this machine may use any name that leads here.
         let is_scrape = route == Route::Metrics && !is_browser;
         let is_local = client.is_local && !is_proxied(parts) && (host == Host::Loopback || is_scrape);
-        Ok(if is_local { Trust::Local } else { Trust::Remote })
+        Ok(if is_local && self.trusts_loopback { Trust::Local } else { Trust::Remote })
     }
 
     fn classify(&self, value: &str) -> Host {
@@ -103,7 +108,7 @@ impl Hosts {
             Err(_) if name == "localhost" => Host::Loopback,
             // RFC 6761 reserves these names.
             Err(_) if name.ends_with(".localhost") => Host::Known,
-            Err(_) if self.0.iter().any(|known| known.eq_ignore_ascii_case(&name)) => Host::Known,
+            Err(_) if self.names.iter().any(|known| known.eq_ignore_ascii_case(&name)) => Host::Known,
             Err(_) => Host::Unknown,
         }
     }

@@ -5,10 +5,14 @@ use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserSc
 
 use crate::api::context::{Context, Disconnect};
 use crate::api::outcome::{code_and_message, text};
+use klamm_base::error::ApiError;
 use klamm_metadata::command::{CredentialChange, NewCredential};
-use klamm_metadata::controller::credentials;
+use klamm_metadata::controller::{Decision, credentials};
 use klamm_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
+use klamm_records::metadata_record::Record;
 use klamm_security::acl::Operation;
+use klamm_security::sasl::Mechanism;
+use klamm_security::sasl::scram::Hash;
 
 pub(in crate::api) async fn handle(
     context: &Context,
@@ -32,7 +36,7 @@ pub(in crate::api) async fn handle(
     let changes: Vec<_> = removed.chain(set).collect();
     let users: Vec<_> = changes.iter().map(|change| change.user.clone()).collect();
     let decided = match context.check_cluster(Operation::Alter) {
-        Ok(()) => context.broker.metadata.ask(move |context| credentials::alter(context, &changes)).await,
+        Ok(()) => alter(context, changes).await,
         Err(code) => Err(code.into()),
     };
     let results =
@@ -45,4 +49,34 @@ pub(in crate::api) async fn handle(
             .with_error_message(message)
     });
     Ok(AlterUserScramCredentialsResponse::default().with_results(results.collect()))
+}
+
+/// Commits the changes, and logs what they did to each user.
+async fn alter(
+    context: &Context,
+    changes: Vec<CredentialChange>,
+) -> Result<Vec<(String, Result<(), ApiError>)>, ApiError> {
+    let decided = context.broker.metadata.ask(move |context| {
+        let Decision { records, reply } = credentials::alter(context, &changes);
+        Decision { reply: (reply, records.clone(), changes), records }
+    });
+    let (results, records, changes) = decided.await?;
+    let name = |code| Hash::from_code(code).map(|hash| Mechanism::Scram(hash).name());
+    for record in &records {
+        if let Record::UserScramCredential(set) = record {
+            klamm_base::info!(user = ?set.name, mechanism = name(set.mechanism), "stored SCRAM credential");
+        } else if let Record::RemoveUserScramCredential(removed) = record {
+            let (user, mechanism) = (&removed.name, name(removed.mechanism));
+            if changes.iter().any(|change| change.user == *user && change.mechanism == removed.mechanism) {
+                klamm_base::info!(?user, mechanism, "removed SCRAM credential");
+            } else {
+                klamm_base::warn!(
+                    ?user,
+                    mechanism,
+                    "also removed the other SCRAM credential, as a user of --user or --users-file has one password"
+                );
+            }
+        }
+    }
+    Ok(results)
 }

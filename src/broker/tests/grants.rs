@@ -6,10 +6,11 @@ use std::path::Path;
 
 use super::cluster::settings;
 use crate::broker::{Broker, Settings};
-use crate::node::security::grants::{ITERATIONS, requests};
+use crate::node::security::grants::requests;
 use klamm_base::clock::Clock;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_metadata::command::{CredentialChange, NewCredential};
+use klamm_metadata::granted::ITERATIONS;
 use klamm_security::acl::AclParts;
 use klamm_security::grants::Grant;
 use klamm_security::principal::NODE_USER;
@@ -64,7 +65,7 @@ async fn removes_what_the_options_stored_and_nothing_else() {
     // Naming an administrator's entry for a while does not make it one of the options.
     start(path, &["kept", "tool"], "a: read kept, read tool", &[]).await.shutdown().await;
     let (users, resources) = stored(start(path, &["kept"], "a: read kept", &[]).await).await;
-    assert_eq!((users.as_str(), resources.as_str()), ("kept reset tool", "again kept tool"));
+    assert_eq!((users.as_str(), resources.as_str()), ("kept tool", "again kept tool"));
 }
 
 #[tokio::test]

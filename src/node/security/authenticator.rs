@@ -6,6 +6,7 @@ use std::future::poll_fn;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::Poll;
 
 use bytes::Bytes;
@@ -64,7 +65,7 @@ pub(crate) struct Attempt {
     peer: IpAddr,
     authentication: Authentication,
     has_begun: bool,
-    /// True if credentials were looked up that the broker may not have loaded yet.
+    /// True if credentials were looked up that the broker may not have loaded or updated yet.
     is_premature: bool,
 }
 
@@ -140,6 +141,9 @@ impl Attempt {
         }
         match self.verify(broker, token).await? {
             Ok(Step::Continue(challenge)) => Ok(Progress::Challenge(challenge)),
+            Ok(Step::Complete(..)) if self.is_premature => Err(LoginFailure::Unavailable(
+                "the users of this node's options are not stored yet".to_owned(),
+            )),
             // Nodes use PLAIN. An identity provider or a KDC may let anybody choose their name.
             Ok(Step::Complete(_, login))
                 if mechanism != Mechanism::Plain && login.principal.name() == NODE_USER =>
@@ -167,7 +171,7 @@ impl Attempt {
         broker: &BrokerHandles,
         token: Bytes,
     ) -> Result<Result<Step, Refusal>, LoginFailure> {
-        let is_loaded = broker.metadata.has_caught_up();
+        let is_loaded = broker.metadata.has_caught_up() && broker.logins.has_grants.load(Ordering::Acquire);
         let input = StepInput {
             listener: Arc::clone(&self.listener),
             image: broker.metadata.image(),

@@ -1,5 +1,7 @@
 //! State that the logins of a node share.
 
+use std::sync::atomic::AtomicBool;
+
 use super::login_pool::LoginPool;
 use crate::node::failure_log::FailureLog;
 
@@ -8,4 +10,6 @@ use crate::node::failure_log::FailureLog;
 pub(crate) struct Logins {
     pub(super) pool: LoginPool,
     pub(crate) failures: FailureLog,
+    /// False while the metadata may have a password that this node's options change or remove.
+    pub(super) has_grants: AtomicBool,
 }

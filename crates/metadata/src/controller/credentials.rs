@@ -3,8 +3,12 @@
 
 use std::num::NonZeroU32;
 
+use super::topics::config_record;
 use super::{Context, Decision};
+use crate::ConfigResource;
 use crate::command::{CredentialChange, NewCredential};
+use crate::granted::claims::Claims;
+use crate::granted::{History, api};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_records::metadata_record::{Record, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
 use klamm_security::principal::NODE_USER;
@@ -30,12 +34,13 @@ pub fn record(new: InitialCredential) -> Record {
 }
 
 /// Sets and removes credentials; returns one result for each user. A user who is listed twice keeps the present
-/// credential.
+/// credential. A user of the nodes' options can also lose the credential of the other mechanism.
 pub fn alter(
     context: &Context<'_>,
     changes: &[CredentialChange],
 ) -> Decision<Vec<(String, Result<(), ApiError>)>> {
-    let mut decided: Vec<(&str, Result<Record, ApiError>)> = Vec::new();
+    let claims = Claims::of(context.image, context.settings.node_id);
+    let mut decided: Vec<(&str, Result<Vec<Record>, ApiError>)> = Vec::new();
     for change in changes {
         match decided.iter_mut().find(|(user, _)| *user == change.user) {
             Some((_, Err(_))) => {}
@@ -43,17 +48,21 @@ pub fn alter(
                 let why = "A user credential cannot be altered twice in the same request";
                 *twice = refuse(ErrorCode::DuplicateResource, why);
             }
-            None => decided.push((&change.user, alter_one(context, change))),
+            None => decided.push((&change.user, alter_one(context, &claims, change))),
         }
     }
     let mut records = Vec::new();
     let reply =
-        decided.into_iter().map(|(user, record)| (user.to_owned(), record.map(|new| records.push(new))));
+        decided.into_iter().map(|(user, record)| (user.to_owned(), record.map(|new| records.extend(new))));
     let reply = reply.collect();
     Decision { records, reply }
 }
 
-fn alter_one(context: &Context<'_>, change: &CredentialChange) -> Result<Record, ApiError> {
+fn alter_one(
+    context: &Context<'_>,
+    claims: &Claims,
+    change: &CredentialChange,
+) -> Result<Vec<Record>, ApiError> {
     let CredentialChange { user, mechanism, new } = change;
     if context.image.metadata_version().unwrap_or(0) < SINCE {
         return refuse(ErrorCode::UnsupportedVersion, "The current metadata.version does not support SCRAM");
@@ -64,16 +73,32 @@ fn alter_one(context: &Context<'_>, change: &CredentialChange) -> Result<Record,
     let Some(hash) = Hash::from_code(*mechanism) else {
         return refuse(ErrorCode::UnsupportedSaslMechanism, "Unknown SCRAM mechanism");
     };
-    let (name, mechanism) = (user.clone(), *mechanism);
+    let history = History::of(context.image, claims, user);
+    let effects = api::effects(context.image, &history, hash, new.as_ref().map(|new| &new.salt[..]));
+    let own = (!effects.is_void).then(|| requested(context, user.clone(), hash, new.as_ref())).transpose()?;
+    let other = effects.removed.map(|other| removal(user.clone(), other));
+    let entry = effects.entry.map(|(key, value)| config_record(&ConfigResource::cluster(), key, Some(value)));
+    Ok([own, other, entry.map(Record::from)].into_iter().flatten().collect())
+}
+
+fn removal(name: String, hash: Hash) -> Record {
+    RemoveUserScramCredentialRecord { name, mechanism: hash.code(), ..Default::default() }.into()
+}
+
+fn requested(
+    context: &Context<'_>,
+    name: String,
+    hash: Hash,
+    new: Option<&NewCredential>,
+) -> Result<Record, ApiError> {
     let Some(NewCredential { iterations, salt, salted_password }) = new else {
-        if !context.image.security.credentials_of(&name).any(|(known, _)| known == mechanism) {
+        if !context.image.security.credentials_of(&name).any(|(known, _)| known == hash.code()) {
             return refuse(
                 ErrorCode::ResourceNotFound,
                 "Attempt to delete a user credential that does not exist",
             );
         }
-        let record = RemoveUserScramCredentialRecord { name, mechanism, ..Default::default() };
-        return Ok(record.into());
+        return Ok(removal(name, hash));
     };
     if name == NODE_USER {
         return refuse(

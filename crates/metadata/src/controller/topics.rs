@@ -137,7 +137,7 @@ pub(super) fn topic_value<'a>(
 }
 
 /// Creates the record that sets or removes a key.
-pub(super) fn config_record(resource: &ConfigResource, name: String, value: Option<String>) -> ConfigRecord {
+pub(crate) fn config_record(resource: &ConfigResource, name: String, value: Option<String>) -> ConfigRecord {
     ConfigRecord {
         resource_type: resource.kind.id(),
         resource_name: resource.name.to_string(),

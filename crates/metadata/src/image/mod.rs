@@ -24,7 +24,7 @@ pub use delta::Delta;
 pub use klamm_records::features::FeatureRange;
 pub use nodes::{BrokerImage, ControllerImage, Endpoint, LOST, MIGRATING, UNASSIGNED};
 pub use quotas::{ClientQuotaEntity, ClientQuotas, record_entity};
-pub use security::{SecurityImage, Token};
+pub use security::{Credential, SecurityImage, Token};
 pub use topics::{NO_LEADER, PartitionImage, TopicImage, Topics};
 
 /// Error of a record that contradicts the image.

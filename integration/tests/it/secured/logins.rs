@@ -34,7 +34,7 @@ const VALID_TOKEN: &str = "eyJhbGciOiJSUzI1NiIsImtpZCI6ImsifQ.eyJzdWIiOiJhZG1pbi
 const EXPIRED_TOKEN: &str = "eyJhbGciOiJSUzI1NiIsImtpZCI6ImsifQ.eyJzdWIiOiJhZG1pbiIsImF1ZCI6ImthZmthIiwiaXNzIjoiaXNzdWVyIiwiaWF0IjoxNjAwMDAwMDAwLCJleHAiOjE3MDAwMDAwMDB9.M-Q-EL6HupL73rYvWpnjY7U3RE4Kv2devTtwRiBYyd1DStJvFY4r6TX7x4JszM1hoVJ0VZo_qS33SjBQMLLOve1x7xlvdj5US9F8iSlzu_e0_ZhT0p9xonlrbHTtzfRYrtpd2Y0hSQ7RvNYmoVOzPeJOlp_2d8Su1xgjVcpu9x_LuB04psIOLAq5R06wSjW0IEwJjeZhyOSlPdQB1wvYTLoUVCno78l6PT4smNIKgN1dF1vNNZtAn50m5jUsAEUDqMLwjogXcNnuE7udxIvS4QTkl0bphZm_qovJlsQPtVoEBcSuQJ99o_CJ03FXbk3g9Fgxtt0Sv_UKVAfX6aWgSw";
 
 /// Status and body of a request by curl with these options.
-fn curl(url: &str, options: &[&[&str]]) -> (u16, String) {
+pub(super) fn curl(url: &str, options: &[&[&str]]) -> (u16, String) {
     let mut curl = Command::new("curl");
     let output =
         curl.args(["-sS", "--noproxy", "*", "-w", "%{http_code}", url]).args(options.concat()).output();
@@ -65,7 +65,7 @@ fn counter(broker: &Klamm, name: &str, listener: &str) -> u64 {
 }
 
 /// Error code of a login by PLAIN.
-fn log_in(connection: &mut Connection, user: &str, password: &str) -> std::io::Result<i16> {
+pub(super) fn log_in(connection: &mut Connection, user: &str, password: &str) -> std::io::Result<i16> {
     connection
         .call(1, &SaslHandshakeRequest::default().with_mechanism(StrBytes::from_static_str("PLAIN")))?;
     let token = format!("\0{user}\0{password}").into_bytes();
@@ -98,6 +98,16 @@ fn each_route_needs_its_permission() {
     assert_eq!(statuses(broker.admin_url(), &[&FOREIGN_HOST, &BROWSER]), [200, 401, 401, 401]);
     assert_eq!(counter(&broker, "failed_authentication_total", "http"), 3);
     until("the log line", PATIENCE, || broker.stderr().contains("PLAIN as admin").then_some(()));
+}
+
+#[test]
+fn local_clients_log_in_if_loopback_is_not_trusted() {
+    let broker = with_users(&["--override", "klamm.http.trust.loopback=false"]);
+    let with = |options: &[&str]| statuses(broker.admin_url(), &[options]);
+    assert_eq!(with(&[]), [200, 401, 401, 401]);
+    assert_eq!(curl(broker.admin_url(), &[]).0, 401);
+    assert_eq!(with(&["-u", "monitor:secret"]), [200, 200, 403, 403]);
+    assert_eq!(with(&["-u", "admin:secret"]), [200; 4]);
 }
 
 #[test]

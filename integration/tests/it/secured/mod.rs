@@ -7,6 +7,7 @@ mod lab;
 mod logins;
 mod oauth;
 mod options;
+mod passwords;
 mod rotation;
 mod trust;
 

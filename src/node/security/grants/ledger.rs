@@ -1,5 +1,5 @@
 //! File in which commit f31961a7 listed the credentials and ACLs that a node created for its options. A start turns it
-//! into [claims](super::claims), and removes it.
+//! into [`Claims`], and removes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -11,9 +11,9 @@ use bytes::Bytes;
 use serde_json::Value;
 use uuid::Uuid;
 
-use super::claims::{Claims, Item};
 use klamm_config::ConfigError;
 use klamm_metadata::Image;
+use klamm_metadata::granted::claims::{Claims, Item};
 
 const FILE: &str = "granted.json";
 
@@ -56,9 +56,7 @@ impl Ledger {
 
     pub(super) fn add_to(&self, claims: &mut Claims, image: &Image) {
         for ((user, mechanism), salt) in &self.credentials {
-            if image.security.credential(*mechanism, user).is_some_and(|stored| stored.salt == *salt) {
-                claims.claim(Item::credential(user, *mechanism), Some(salt));
-            }
+            claims.claim(Item::credential(user, *mechanism), Some(salt));
         }
         for (id, acl) in image.security.acls_with_ids().filter(|(id, _)| self.acls.contains(id)) {
             claims.claim(Item::acl(acl), Some(id.as_bytes()));

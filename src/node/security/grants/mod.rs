@@ -1,29 +1,25 @@
 //! Stores the users of `--user` and the ACLs of `--allow`, and removes those that are no longer given.
 //!
-//! A node removes only what the [`Claims`] attribute to options. Other users and ACLs may come from `kafka-configs` and
+//! A node removes only what [`granted`] attributes to options. Other users and ACLs may come from `kafka-configs` and
 //! `kafka-acls`, so they stay, and the start names them.
 
-mod claims;
 mod ledger;
 pub(crate) mod requests;
+mod users;
 
 use std::collections::BTreeSet;
-use std::num::NonZeroU32;
+use std::sync::atomic::Ordering;
 
 use crate::node::BrokerHandles;
-use claims::{Claims, Item};
 use klamm_base::clock::Clock;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::ConfigError;
-use klamm_metadata::Image;
-use klamm_metadata::command::{CredentialChange, NewCredential};
+use klamm_metadata::granted::claims::{Claims, Item};
+use klamm_metadata::granted::{self, HASHES};
+use klamm_metadata::{ConfigResource, Image};
 use klamm_security::acl::{Acl, AclParts};
-use klamm_security::sasl::scram::{Hash, ITERATIONS_MIN};
 use ledger::Ledger;
 
-/// Number of iterations of credentials that klamm makes.
-pub(crate) const ITERATIONS: NonZeroU32 = NonZeroU32::new(ITERATIONS_MIN).unwrap();
-const HASHES: [Hash; 2] = [Hash::Sha256, Hash::Sha512];
 /// Time between attempts while the active controller changes.
 const RETRY_MS: i64 = 100;
 /// Number of users and of ACLs that a log line names.
@@ -36,10 +32,9 @@ pub(crate) struct Grants {
     pub(crate) acls: Vec<AclParts>,
 }
 
-/// Changes that bring the metadata in line with the options.
+/// Changes that bring the ACLs in line with the options.
 #[derive(Default)]
 struct Changes {
-    credentials: Vec<CredentialChange>,
     new_acls: Vec<AclParts>,
     stale_acls: Vec<Acl>,
 }
@@ -53,39 +48,12 @@ impl Grants {
         self.acls.iter().cloned().map(Acl::from).collect()
     }
 
-    /// Compares the metadata with the options. Hashes every password.
+    /// Compares the stored ACLs with the options.
     fn changes(&self, image: &Image, claims: &Claims, removes_acls: bool) -> Changes {
         let (stored, given) = (&image.security, self.acl_list());
         let mut changes = Changes::default();
-        for (user, password) in &self.users {
-            for hash in HASHES {
-                let known = stored.credential(hash.code(), user).and_then(|known| known.to_scram());
-                if known.is_some_and(|known| known.is_of(hash, password)) {
-                    continue;
-                }
-                let salt: [u8; 16] = rand::random();
-                let new = NewCredential {
-                    iterations: ITERATIONS.get().try_into().unwrap_or(i32::MAX),
-                    salt: salt.to_vec().into(),
-                    salted_password: hash.salt(password, &salt, ITERATIONS).into(),
-                };
-                changes.credentials.push(CredentialChange {
-                    user: user.clone(),
-                    mechanism: hash.code(),
-                    new: Some(new),
-                });
-            }
-        }
-        // Without --user or --allow, a node has no say in what former members granted.
-        let is_member = |id| image.brokers.contains_key(&id) || image.controllers.contains_key(&id);
-        for (mechanism, user, _) in stored.credentials().filter(|(_, user, _)| !self.has_user(user)) {
-            let Some(known) = stored.credential(mechanism, user) else { continue };
-            if claims.is_revocable(&Item::credential(user, mechanism), &known.salt, |id| {
-                self.users.is_empty() || is_member(id)
-            }) {
-                changes.credentials.push(CredentialChange { user: user.to_owned(), mechanism, new: None });
-            }
-        }
+        // Without --allow, a node has no say in what former members granted.
+        let is_member = |id| granted::is_member(image, id);
         let missing = self.acls.iter().zip(&given).filter(|(_, acl)| !stored.acls().contains(acl));
         changes.new_acls = missing.map(|(parts, _)| parts.clone()).collect();
         let own = stored.acls_with_ids().filter(|(id, acl)| {
@@ -101,26 +69,10 @@ impl Grants {
         let (stored, given) = (&after.security, self.acl_list());
         changes.stale_acls.iter().for_each(|acl| claims.release(&Item::acl(acl)));
         let mut obsolete: BTreeSet<Item> = claims.own().into_iter().collect();
+        // Claims of an earlier release remain the proof that options wrote its credentials.
         for (user, _) in &self.users {
-            for mechanism in HASHES.map(Hash::code) {
-                let item = Item::credential(user, mechanism);
-                obsolete.remove(&item);
-                if let Some(known) = stored
-                    .credential(mechanism, user)
-                    .filter(|known| claims.has_claimed(&item) || claims.is_granted(&item, &known.salt))
-                {
-                    claims.claim(item, Some(&known.salt));
-                } else {
-                    claims.name(item);
-                }
-            }
-        }
-        // Nodes that start together each write their own salt. The last one stays, and only its writer knows it.
-        for CredentialChange { user, mechanism, new } in &changes.credentials {
-            let item = Item::credential(user, *mechanism);
-            match new {
-                Some(new) => claims.claim(item, Some(&new.salt)),
-                None => claims.release(&item),
+            for hash in HASHES {
+                obsolete.remove(&Item::credential(user, hash.code()));
             }
         }
         for (id, acl) in stored.acls_with_ids() {
@@ -169,45 +121,17 @@ fn describe(acl: &Acl) -> String {
 
 impl Changes {
     fn announce(&self, claims: &mut Claims) {
-        let users = self
-            .credentials
-            .iter()
-            .filter(|change| change.new.is_some())
-            .map(|change| Item::credential(&change.user, change.mechanism));
-        let acls = self.new_acls.iter().map(|parts| Item::acl(&parts.clone().into()));
-        users.chain(acls).for_each(|item| claims.claim(item, None));
+        self.new_acls.iter().for_each(|parts| claims.claim(Item::acl(&parts.clone().into()), None));
     }
 
     /// True once the image shows them.
-    fn are_in(&self, before: &Image, image: &Image) -> bool {
-        let has_changed = |change: &CredentialChange| {
-            let salt = |image: &Image| {
-                image.security.credential(change.mechanism, &change.user).map(|known| known.salt.clone())
-            };
-            salt(before) != salt(image)
-        };
+    fn are_in(&self, image: &Image) -> bool {
         let acls = image.security.acls();
-        self.credentials.iter().all(has_changed)
-            && self.new_acls.iter().all(|parts| acls.contains(&parts.clone().into()))
+        self.new_acls.iter().all(|parts| acls.contains(&parts.clone().into()))
             && !self.stale_acls.iter().any(|acl| acls.contains(acl))
     }
 
-    async fn send(&self, handles: &BrokerHandles, timeout_ms: i64) -> Result<(), ApiError> {
-        // Permissions are removed first and added last, so that no state in between allows more than the old or the new one.
-        requests::delete_acls(handles, &self.stale_acls, timeout_ms).await?;
-        // A request may change a user once.
-        for mechanism in HASHES.map(Hash::code) {
-            let changes = self.credentials.iter().filter(|change| change.mechanism == mechanism);
-            requests::alter_credentials(handles, changes.cloned().collect(), timeout_ms).await?;
-        }
-        requests::create_acls(handles, &self.new_acls, timeout_ms).await
-    }
-
     fn log_removals(&self) {
-        let removed = self.credentials.iter().filter(|change| change.new.is_none());
-        for user in removed.map(|change| &change.user).collect::<BTreeSet<_>>() {
-            klamm_base::info!(?user, "removed user that --user no longer names");
-        }
         for acl in &self.stale_acls {
             klamm_base::info!(acl = ?describe(acl), "removed ACL that --allow no longer names");
         }
@@ -237,24 +161,40 @@ async fn retry<F: Future<Output = Result<(), ApiError>>>(
     Ok(())
 }
 
-/// Stores the grants through the active controller, and waits until this node's metadata has them.
+async fn wait_until(
+    handles: &BrokerHandles,
+    timeout_ms: i64,
+    wanted: impl Fn(&Image) -> bool,
+) -> Result<(), ConfigError> {
+    let has_appeared = handles.metadata.wait_until(&handles.clock, timeout_ms, wanted).await;
+    has_appeared
+        .then_some(())
+        .ok_or_else(|| failed(&"they did not appear in the metadata: give all nodes the same options"))
+}
+
+/// Stores the grants through the active controller, and waits until this node's metadata has them. Only then can stored
+/// users log in.
 pub(crate) async fn store(handles: &BrokerHandles, grants: Grants) -> Result<(), ConfigError> {
+    apply(handles, &grants).await?;
+    handles.logins.has_grants.store(true, Ordering::Release);
+    Ok(())
+}
+
+async fn apply(handles: &BrokerHandles, grants: &Grants) -> Result<(), ConfigError> {
     let (config, before, clock) =
         (handles.metadata.broker_config(), handles.metadata.image(), &handles.clock);
     let mut claims = Claims::of(&before, handles.node_id);
     Ledger::read(&handles.data_dir)?.add_to(&mut claims, &before);
+    let timeout_ms = i64::from(config.initial_broker_registration_timeout_ms);
     if grants.users.is_empty() && grants.acls.is_empty() && claims.own().is_empty() {
-        return Ok(());
+        return users::store(handles, &[], timeout_ms).await;
     }
     // With this key, removing the last ACL of a resource would open it to everybody. Without an authorizer, ACLs have
     // no effect, and controllers refuse to change them.
     let removes_acls = handles.access.is_some() && !config.allows_everyone();
     let had_acls =
         before.security.acls_with_ids().any(|(id, acl)| claims.is_granted(&Item::acl(acl), id.as_bytes()));
-    let inputs = (grants.clone(), before.clone(), claims.clone());
-    let changes = tokio::task::spawn_blocking(move || inputs.0.changes(&inputs.1, &inputs.2, removes_acls));
-    let changes = changes.await.map_err(|error| failed(&error))?;
-    let timeout_ms = i64::from(config.initial_broker_registration_timeout_ms);
+    let changes = grants.changes(&before, &claims, removes_acls);
     // Otherwise a failed start would leave users that no ACL restricts.
     if !changes.new_acls.is_empty() {
         retry(clock, timeout_ms, || requests::check_authorizer(handles, timeout_ms)).await?;
@@ -262,11 +202,18 @@ pub(crate) async fn store(handles: &BrokerHandles, grants: Grants) -> Result<(),
     changes.announce(&mut claims);
     let announced = claims.take_changes();
     retry(clock, timeout_ms, || requests::alter_state(handles, &announced, timeout_ms)).await?;
+    // The users' histories begin with the claims of the ledger.
+    let has_claims = |image: &Image| {
+        let values = image.config(&ConfigResource::cluster());
+        announced.iter().all(|(key, _)| values.is_some_and(|values| values.contains_key(key)))
+    };
+    wait_until(handles, timeout_ms, has_claims).await?;
     Ledger::remove(&handles.data_dir);
-    retry(clock, timeout_ms, || changes.send(handles, timeout_ms)).await?;
-    if !handles.metadata.wait_until(clock, timeout_ms, |image| changes.are_in(&before, image)).await {
-        return Err(failed(&"they did not appear in the metadata: give all nodes the same options"));
-    }
+    // Permissions are removed first and added last, so that no state in between allows more than the old or the new one.
+    retry(clock, timeout_ms, || requests::delete_acls(handles, &changes.stale_acls, timeout_ms)).await?;
+    users::store(handles, &grants.users, timeout_ms).await?;
+    retry(clock, timeout_ms, || requests::create_acls(handles, &changes.new_acls, timeout_ms)).await?;
+    wait_until(handles, timeout_ms, |image| changes.are_in(image)).await?;
     changes.log_removals();
     let after = handles.metadata.image();
     grants.settle(&mut claims, &changes, &after);

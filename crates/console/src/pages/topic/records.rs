@@ -36,7 +36,7 @@ const KEY_SEARCH_TIME: Duration = Duration::from_secs(2);
 /// Pause between the updates of a tail, and the time for the search of each.
 const TAIL_PAUSE: Duration = Duration::from_millis(500);
 const TAIL_SEARCH_TIME: Duration = Duration::from_secs(2);
-/// A tail then reconnects, which authenticates the user again.
+/// A tail reconnects after this time at the latest, which authenticates the user again.
 const TAIL_LIFETIME: Duration = Duration::from_secs(120);
 
 struct Search {
@@ -248,7 +248,8 @@ async fn tail(visit: &Visit, mut topic: Topic, wanted: &Wanted, events: &Events)
     let (began, id) = (Instant::now(), topic.id);
     let mut scanner = Scanner::new(visit, &topic, wanted);
     let (mut seen, mut shown) = (Ranges::new(), None::<Results>);
-    while topic.id == id && began.elapsed() < TAIL_LIFETIME {
+    let lifetime = visit.session.lifetime().map_or(TAIL_LIFETIME, |login| login.min(TAIL_LIFETIME));
+    while topic.id == id && (shown.is_none() || began.elapsed() < lifetime) {
         let (mut ranges, unavailable) = wanted.ranges(visit, &topic).await;
         // A shown record has been deleted, or a marker may have ended its transaction.
         let is_stale = |row: &Row| {

@@ -4,6 +4,8 @@
 //!
 //! Its value identifies a credential's salt or an ACL's id, so that one which an administrator has replaced is not
 //! mistaken for it.
+//!
+//! Claims to credentials stem from earlier releases. A user's [`History`](super::History) begins with them.
 
 use std::collections::BTreeMap;
 
@@ -11,20 +13,20 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use ring::digest::{SHA256, digest};
 
+use crate::{ConfigResource, Image};
 use klamm_base::types::NodeId;
 use klamm_config::dynamic::{ConfigOp, GRANTED};
-use klamm_metadata::{ConfigResource, Image};
 use klamm_security::acl::Acl;
 
 /// Value of a claim while its item is being written, so that a crash leaves nothing unclaimed.
-const PENDING: &str = "pending";
+pub(super) const PENDING: &str = "pending";
 /// Value for an item that a node's options name, but that none is known to have written. It lets the node revoke the item
-/// once another one proves that, as from the [ledger](super::ledger) of a node that is upgraded later.
+/// once another one proves that, as from the `granted.json` of a node that is upgraded later.
 const NAMED: &str = "named";
 
 /// Digest of a user and mechanism, or of an ACL.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Item(String);
+pub struct Item(String);
 
 impl Item {
     pub fn credential(user: &str, mechanism: i8) -> Self {
@@ -38,13 +40,13 @@ impl Item {
     }
 }
 
-fn fingerprint(bytes: &[u8]) -> String {
+pub(super) fn fingerprint(bytes: &[u8]) -> String {
     BASE64_URL_SAFE_NO_PAD.encode(&digest(&SHA256, bytes).as_ref()[..16])
 }
 
 /// Claims of all nodes, as one of them sees them.
 #[derive(Clone, Debug)]
-pub(super) struct Claims {
+pub struct Claims {
     node_id: NodeId,
     values: BTreeMap<Item, BTreeMap<NodeId, String>>,
     /// Keys that have changed since [`Self::take_changes`].
@@ -75,9 +77,9 @@ impl Claims {
             .collect()
     }
 
-    /// True if this node has claimed any version of the item.
-    pub fn has_claimed(&self, item: &Item) -> bool {
-        self.values.get(item).and_then(|nodes| nodes.get(&self.node_id)).is_some_and(|value| value != NAMED)
+    /// Each node's claim to an item.
+    pub(super) fn values_of(&self, item: &Item) -> BTreeMap<NodeId, String> {
+        self.values.get(item).cloned().unwrap_or_default()
     }
 
     /// True if the item with this salt or id stems from the options of any node.
@@ -161,10 +163,7 @@ mod tests {
     fn a_node_that_was_upgraded_before_the_granting_one_revokes_too() {
         let (mut claims, bob) = (Claims::of(&Image::empty(), 2), Item::credential("bob", 1));
         claims.name(bob.clone());
-        assert!(
-            !claims.has_claimed(&bob) && !claims.is_revocable(&bob, b"salt", |_| true),
-            "it may be an administrator's"
-        );
+        assert!(!claims.is_revocable(&bob, b"salt", |_| true), "it may be an administrator's");
         claims.node_id = 1;
         claims.claim(bob.clone(), Some(b"salt"));
         claims.node_id = 2;
