@@ -82,6 +82,17 @@ class TestMarkers:
             kafka.produce("orders", "x" * 200)
 
 
+@pytest.mark.kafka(seed="orders.yaml")
+class TestInheritedSeed:
+    @pytest.mark.kafka(topics=["prices"])
+    def test_applies(self, kafka: Kafka) -> None:
+        assert kafka.records("orders")
+
+    @pytest.mark.kafka(topics=["orders"], seed=None)
+    def test_can_be_dropped(self, kafka: Kafka) -> None:
+        assert kafka.records("orders") == []
+
+
 def test_a_marker_without_effect_is_reported(tmp_path: Path) -> None:
     tests = "import pytest\n@pytest.mark.kafka(topics='orders')\ndef test_a(kafka_session):\n    pass\n"
     output = run(tmp_path, tests)
