@@ -16,7 +16,7 @@ use klamm_protocol::batch::{CONTROL_ABORT, CONTROL_COMMIT, TRANSACTIONAL, contro
 use klamm_storage::Durability;
 
 const HOUR_MS: i64 = 3_600_000;
-const CASES: u32 = 25;
+const CASES: u32 = 64;
 
 /// Next batch of the leader.
 #[derive(Clone, Copy, Debug)]

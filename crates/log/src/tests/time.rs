@@ -40,7 +40,7 @@ async fn special_offsets() {
 }
 
 proptest! {
-    #![proptest_config(properties(24))]
+    #![proptest_config(properties(64))]
 
     /// Finds the first matching record, for timestamps in any order and any log start.
     #[test]

@@ -339,7 +339,7 @@ impl Model {
 }
 
 proptest! {
-    #![proptest_config(properties(24))]
+    #![proptest_config(properties(64))]
 
     #[test]
     fn read_committed_shows_exactly_the_committed_records(steps in prop::collection::vec(step(), 1..40)) {

@@ -19,7 +19,7 @@ use klamm_base::testing;
 use klamm_config::meta_properties::store_path;
 
 /// Number of simulated stores. Each loses power several times.
-const RUNS: u64 = 8;
+const RUNS: u64 = 24;
 const PAGE: usize = 4096;
 const KEYS: u32 = 200;
 /// Small, so that a few hundred rounds fill several memtables.
@@ -275,4 +275,5 @@ fn synced_writes_survive_a_power_loss_and_the_store_is_a_prefix_of_all_writes() 
         play(seed.wrapping_add(case), &mut counts);
     }
     eprintln!("power_loss loss: {counts:?}");
+    assert!(counts.rounds_lost > 0 && counts.losses_with_several_logs > 0);
 }

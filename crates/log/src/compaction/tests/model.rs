@@ -98,6 +98,8 @@ struct Counts {
     steps: Cell<u64>,
     cleanings: Cell<u64>,
     crashes: Cell<u64>,
+    /// Deletions of an abort marker during a cleaning.
+    deleted_aborts: Cell<u64>,
     removed: Cell<u64>,
 }
 
@@ -267,8 +269,10 @@ impl Run<'_> {
             if let Some((_, part)) = delete_after.filter(|(after, _)| *after == steps) {
                 let offsets = partition.offsets();
                 let before =
-                    offsets.log_start + (offsets.high_watermark - offsets.log_start) * i64::from(part) / 512;
+                    offsets.log_start + (offsets.high_watermark - offsets.log_start) * i64::from(part) / 256;
                 partition.delete_records(before).await.unwrap();
+                let is_deleted = |(_, _, marker): &Aborted| (offsets.log_start..before).contains(marker);
+                count(&self.counts.deleted_aborts, self.aborted.iter().any(is_deleted).into());
             }
             if let Some(stored) = step.committed {
                 stored.await.unwrap().unwrap();
@@ -528,24 +532,26 @@ fn run(deletes: bool, cases: u32) {
         });
         Ok(())
     });
-    let Counts { steps, cleanings, crashes, removed } = &counts;
+    let Counts { steps, cleanings, crashes, deleted_aborts, removed } = &counts;
     eprintln!(
-        "{} steps, {} cleanings, {} crashes, {} records removed",
+        "{} steps, {} cleanings, {} crashes, {} deleted aborts, {} records removed",
         steps.get(),
         cleanings.get(),
         crashes.get(),
+        deleted_aborts.get(),
         removed.get()
     );
     result.unwrap();
     assert!(cleanings.get() > 0 && crashes.get() > 0);
+    assert_eq!(deleted_aborts.get() > 0, deletes);
 }
 
 #[test]
 fn compaction_matches_a_simple_model() {
-    run(false, 16);
+    run(false, 32);
 }
 
 #[test]
 fn records_can_be_deleted_during_a_cleaning() {
-    run(true, 10);
+    run(true, 48);
 }
