@@ -318,12 +318,16 @@ impl LogManager {
 
     /// Applies retention every `interval_ms`, first after `initial_delay_ms`. Never returns; drop the future to stop it.
     pub async fn run_retention(self: Arc<Self>, initial_delay_ms: i64, interval_ms: i64) {
+        tokio::join!(self.run_retention_checks(initial_delay_ms, interval_ms), self.run_trimming());
+    }
+
+    async fn run_retention_checks(self: &Arc<Self>, initial_delay_ms: i64, interval_ms: i64) {
         let clock = self.shared.clock.clone();
         let mut watch = RetentionClock::new(&clock);
         clock.sleep_until_round(clock.steady_ms().saturating_add(initial_delay_ms)).await;
         loop {
             // Blocking, because it may read keys from the disk.
-            let (logs, now_ms) = (Arc::clone(&self), watch.now_ms(&clock));
+            let (logs, now_ms) = (Arc::clone(self), watch.now_ms(&clock));
             let round = tokio::task::spawn_blocking(move || {
                 logs.apply_retention_at(now_ms);
                 logs.retry_deletions();

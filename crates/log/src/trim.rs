@@ -1,11 +1,12 @@
 //! Trimming: the physical removal of the extents, segments and index entries below the local start.
 //!
 //! It is a small write of range deletions, after which the store frees the space in the background. Usually it is part
-//! of the write that moves the log start. If other work has the [turn](super::owner), it follows when that ends. After
-//! a crash or a read error, the next retention check catches up.
+//! of the write that moves the log start. If other work has the [turn](super::owner), it follows when that ends. It
+//! catches up after a restart or a failed write, and at the next retention check after a read error.
 
 use bytes::Bytes;
 
+use super::manager::LogManager;
 use super::partition::{Inner, Partition};
 use klamm_base::error::StorageError;
 use klamm_base::types::{Offset, TimestampMs};
@@ -16,6 +17,24 @@ impl Inner {
     /// True if deleted records may still take up space.
     pub(crate) fn needs_trimming(&self) -> bool {
         self.trimmed_to < self.local_start || self.deleted_segments() > 0
+    }
+}
+
+impl LogManager {
+    /// Trims all logs now, and whenever the store's health changes.
+    pub(crate) async fn run_trimming(&self) {
+        let mut health = self.store().health();
+        loop {
+            for log in self.all().into_iter().filter(|log| log.inner.lock().needs_trimming()) {
+                let trimming =
+                    tokio::task::spawn_blocking(move || log.catch_up_trimming(&mut log.inner.lock()));
+                if let Err(error) = trimming.await {
+                    klamm_base::error!(%error, "trimming task panicked");
+                }
+            }
+            // The sender lives as long as the store.
+            let _ = health.changed().await;
+        }
     }
 }
 

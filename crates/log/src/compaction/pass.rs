@@ -125,13 +125,14 @@ impl Pass {
         self.turn.partition()
     }
 
-    /// True if the turn was revoked, the log is no longer compacted, or a full disk needs the space of records that were
-    /// deleted during the cleaning.
+    /// True if the turn was revoked or the log is no longer compacted. Deletions end a cleaning only if they have passed
+    /// its whole range, which bounds the space that awaits trimming, or if a full disk needs that space.
     pub(super) fn is_obsolete(&self) -> bool {
         let Some(start) = self.turn.lock().map(|inner| inner.local_start) else { return true };
         let partition = self.partition();
-        !partition.log_config().compacts
-            || (start > self.start && partition.shared.store.refusal(Purpose::Records).is_some())
+        let is_full = || partition.shared.store.refusal(Purpose::Records).is_some();
+        let yields = start > self.start && (start >= self.range.first_uncleanable || is_full());
+        yields || !partition.log_config().compacts
     }
 
     /// Does a small part of the work.

@@ -305,9 +305,10 @@ impl Rewrite {
     }
 }
 
-/// Merges the closed segments from `first` to `end`.
+/// Merges the closed segments from `first` to `end`. Deleted ones are left out, as their timestamps would delay retention.
 fn join(inner: &mut Inner, first: Offset, end: Offset, partition: PartitionId, ops: &mut Ops) {
-    let from = inner.closed.partition_point(|segment| segment.base_offset < first);
+    let from =
+        inner.closed.partition_point(|segment| segment.base_offset < first).max(inner.deleted_segments());
     let to = inner.closed.partition_point(|segment| segment.base_offset < end);
     if to < from + 2 {
         return;

@@ -285,7 +285,7 @@ impl Run<'_> {
         drop((pass, partition));
         match state {
             PassState::Finished => count(&self.counts.cleanings, 1),
-            PassState::Obsolete => panic!("a deletion has cancelled the cleaning"),
+            PassState::Obsolete => assert!(self.partition().local_start() >= dirtiness.first_uncleanable),
             PassState::GoesOn => {
                 count(&self.counts.crashes, 1);
                 self.world.reopen();

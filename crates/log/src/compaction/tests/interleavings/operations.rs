@@ -191,7 +191,11 @@ async fn clean(rig: &Rig, scope: Scope, keys: usize, bytes: usize) {
         let step = pass.step().unwrap();
         if step.state == PassState::Obsolete {
             let model = rig.model();
-            return assert!(model.rewinds != rewinds || !model.accepts_changes(), "cancelled without need");
+            let is_useless = model.ledger.local_start >= pass.range.first_uncleanable;
+            return assert!(
+                is_useless || model.rewinds != rewinds || !model.accepts_changes(),
+                "cancelled without need"
+            );
         }
         boundary().await;
         let has_failed = step.committed.is_some_and(|mut stored| stored.try_recv().unwrap().is_err());
