@@ -88,7 +88,7 @@ test-ecosystem: setup-test test-build ## Only what `make test-all` adds to `make
 	@$(RUNNER) ecosystem
 
 .PHONY: test-long
-test-long: setup-test test-build ## Long variants: all frameworks, 200 cluster restarts, the upgrade from the last release, the static packages, Kubernetes
+test-long: setup-test test-build ## Long variants: all frameworks, 200 cluster restarts, the upgrade from the last release and its tests, the static packages, Kubernetes
 	scripts/released-binary.sh
 	KLAMM_FRAMEWORKS=long KLAMM_RESTARTS=200 $(LONG_RUNNER) long 'it::frameworks_*' 'it::cluster_restarts::*'
 
@@ -183,7 +183,7 @@ check-platforms: setup ## On Linux: clippy for macOS and Linux on ARM, and link 
 	@scripts/check-platforms.sh $(TARGET_DIR) $(STEPS)
 
 .PHONY: docs
-docs: setup rocksdb ## Update the generated tables of the manual
+docs: setup rocksdb ## Update the generated tables of the manual, and add new interfaces to the lists in checks/docs
 	KLAMM_UPDATE_DOCS=1 $(CARGO_TEST) --lib docs_
 
 .PHONY: fuzz

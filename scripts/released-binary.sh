@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# released-binary.sh [COMMIT]   Prints the path of a release's binary, by default that of the latest release. The first call builds it from
+# released-binary.sh [COMMIT]   Prints the path of a release's binary, by default that of ./latest-release. The first call builds it from
 # git with the release's own `make build`; an interrupted build resumes at the next call.
 #
 # KLAMM_CACHE       has the binary as releases/COMMIT/klamm (default: $XDG_CACHE_HOME/klamm or ~/.cache/klamm)
@@ -10,7 +10,7 @@ cd "$(dirname "$0")/.."
 fail() { echo "released-binary.sh: $*" >&2; exit 1; }
 absolute() { if [[ "$1" = /* ]]; then echo "$1"; else echo "$PWD/$1"; fi; }
 
-commit="${1:-f31961a7}"
+commit="${1:-$(cat scripts/latest-release)}"
 # A branch can move, so its name is no cache key.
 [[ $# -le 1 && "$commit" =~ ^[0-9a-f]{7,40}$ ]] || fail "expected one commit hash of 7 to 40 digits, not '$*'."
 cache="$(absolute "${KLAMM_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/klamm}")"
@@ -42,7 +42,7 @@ build() {
   echo "Building klamm $commit into $release, once for this machine."
   [ -d "$release/source" ] || unpack
   # A calling make or cargo must not pass on its variables or its toolchain. A compiler that outlives this script must not hold the lock.
-  env -u MAKEFLAGS -u RUSTUP_TOOLCHAIN KLAMM_CACHE="$cache" CARGO_TARGET_DIR="$target" make -C "$release/source" build 9>&- ||
+  env -u MAKEFLAGS -u RUSTUP_TOOLCHAIN KLAMM_COMMIT="$commit" KLAMM_CACHE="$cache" CARGO_TARGET_DIR="$target" make -C "$release/source" build 9>&- ||
     fail "the build of $commit failed; see above. Run this again to resume it."
   cp "$target/release/klamm" "$release/klamm.$$"
   mv "$release/klamm.$$" "$release/klamm"

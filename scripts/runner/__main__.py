@@ -29,8 +29,8 @@ ECOSYSTEM_PROGRAMS = ["java", "javac", "mvn", "node", "npm", "go", "micromamba",
 OTHER_TIERS = {
     "ecosystem": "`make test-all` adds {}: other clients, Apache Kafka, frameworks, object stores, the browser, "
     "the manual and the packages.",
-    "long": "`make test-long` adds {}: large frameworks, the upgrade from the last release, the static packages "
-    "and Kubernetes.",
+    "long": "`make test-long` adds {}: large frameworks, the upgrade from the last release and its tests, "
+    "the static packages and Kubernetes.",
 }
 
 

@@ -21,6 +21,7 @@ SUITES = {
     "manual": "integration/manual/run -n 2 --durations=0",
     "release": "integration/release/run --durations=0 test_action.py test_release.py",
     "rehearsal": "integration/release/rehearsal/run --durations=0",
+    "released": "scripts/test-released.sh",
     "packages": "make test-packages-debug",
     "static_packages": "env -u KLAMM_BIN make test-packages",
     "kubernetes": "env -u KLAMM_BIN make test-kubernetes",

@@ -26,8 +26,7 @@ fn upgrade(cluster: &mut Cluster, id: i32) {
     cluster.launch(id);
 }
 
-/// Pauses a node until it leads neither the quorum nor a partition of the topic. Restarting it would risk the data loss
-/// of f31961a7.
+/// Pauses a node until it leads neither the quorum nor a partition of the topic.
 fn demote(cluster: &mut Cluster, id: i32) {
     let others = cluster.nodes.iter().filter(|node| node.id != id);
     let routes = Routes::new(others.map(|node| node.address()).collect());
