@@ -77,8 +77,8 @@ fn alter_one(
     let effects = api::effects(context.image, &history, hash, new.as_ref().map(|new| &new.salt[..]));
     let own = (!effects.is_void).then(|| requested(context, user.clone(), hash, new.as_ref())).transpose()?;
     let other = effects.removed.map(|other| removal(user.clone(), other));
-    let entry = effects.entry.map(|(key, value)| config_record(&ConfigResource::cluster(), key, Some(value)));
-    Ok([own, other, entry.map(Record::from)].into_iter().flatten().collect())
+    let entry = |(key, value)| Record::from(config_record(&ConfigResource::cluster(), key, Some(value)));
+    Ok(own.into_iter().chain(other).chain(effects.entries.into_iter().map(entry)).collect())
 }
 
 fn removal(name: String, hash: Hash) -> Record {

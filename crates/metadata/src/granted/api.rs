@@ -16,8 +16,8 @@ pub(crate) struct Effects {
     pub is_void: bool,
     /// The mechanism whose credential is removed with it.
     pub removed: Option<Hash>,
-    /// An internal key with its new value.
-    pub entry: Option<(String, String)>,
+    /// Internal keys with their new values.
+    pub entries: Vec<(String, String)>,
 }
 
 /// Effects of setting a credential with this salt, or of deleting it.
@@ -49,5 +49,6 @@ pub(crate) fn effects(image: &Image, history: &History, hash: Hash, salt: Option
         let overridden = Edit { owner, is_pending: false, ..edit.clone() };
         (overridden != *edit).then(|| history.edit_entry(revision, &overridden))
     });
-    Effects { is_void, removed, entry }
+    let revocation = latest.and_then(|_| history.revocation_entry([hash].into_iter().chain(removed)));
+    Effects { is_void, removed, entries: entry.into_iter().chain(revocation).collect() }
 }

@@ -3,18 +3,20 @@
 //! | rest of the key | value |
 //! |---|---|
 //! | `edit.<number>.<node>` | an [`Edit`] that this node was the first to start with |
-//! | `node.<node>` | `<number>.<node>` of another node's edit, which this node's options have reached |
+//! | `node.<node>` | `<number>.<node>` of the edit that this node's options equal, and the highest number at that time |
+//! | `revoked` | the latest passwords that the API has replaced or deleted |
 //!
 //! Nodes that start together thus never overwrite each other's edits.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 
 use super::HASHES;
-use super::claims::{Claims, Item, PENDING, fingerprint};
+use super::claims::{Claims, Item, NAMED, PENDING, fingerprint};
 use crate::image::{ConfigResource, Credential, Image};
 use klamm_base::types::NodeId;
 use klamm_config::dynamic::GRANTED;
@@ -27,13 +29,39 @@ pub(super) type Revision = (u64, NodeId);
 pub(super) const OVERRIDDEN: u64 = 0;
 /// Revision of the password that an earlier release stored.
 pub(super) const IMPORTED: Revision = (1, -1);
+/// Limits of the revoked credentials that are remembered. Clients use salts of at most 64 bytes.
+const REVOKED_MAX: usize = 32;
+const SALT_BYTES_MAX: usize = 256;
 
 /// Recognizes a password. It is the digest of a SCRAM credential's stored key, so a guess costs as much as for that.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Verifier {
     pub hash: Hash,
     pub salt: Vec<u8>,
+    pub iterations: NonZeroU32,
     pub digest: String,
+}
+
+impl Verifier {
+    pub fn of(hash: Hash, credential: &Credential) -> Option<Self> {
+        let credential = credential.to_scram()?;
+        let digest = fingerprint(&credential.stored_key);
+        Some(Self { hash, salt: credential.salt, iterations: credential.iterations, digest })
+    }
+
+    fn encode(&self) -> String {
+        format!("{},{},{},{}", self.hash.code(), BASE64.encode(&self.salt), self.iterations, self.digest)
+    }
+
+    fn decode(text: &str) -> Option<Self> {
+        let mut fields = text.split(',');
+        Some(Self {
+            hash: Hash::from_code(fields.next()?.parse().ok()?)?,
+            salt: BASE64.decode(fields.next()?).ok()?,
+            iterations: fields.next()?.parse().ok()?,
+            digest: fields.next()?.to_owned(),
+        })
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,25 +98,19 @@ pub(super) struct Edit {
 
 impl Edit {
     fn encode(&self) -> String {
-        let password = self.password.as_ref().map(|Verifier { hash, salt, digest }| {
-            format!(",{},{},{digest}", hash.code(), BASE64.encode(salt))
-        });
+        let password = self.password.as_ref().map(|verifier| format!(",{}", verifier.encode()));
         let state = if self.is_pending { PENDING } else { "done" };
         format!("{state},{},{}{}", self.owner.name(), BASE64.encode(&self.salt), password.unwrap_or_default())
     }
 
     fn decode(text: &str) -> Option<Self> {
-        let mut fields = text.split(',');
+        let mut fields = text.splitn(4, ',');
         let (state, owner, salt) = (fields.next()?, fields.next()?, BASE64.decode(fields.next()?).ok()?);
         let owner =
             [Owner::Options, Owner::Shared, Owner::Api].into_iter().find(|one| one.name() == owner)?;
         let password = match fields.next() {
             None => None,
-            Some(code) => Some(Verifier {
-                hash: Hash::from_code(code.parse().ok()?)?,
-                salt: BASE64.decode(fields.next()?).ok()?,
-                digest: fields.next()?.to_owned(),
-            }),
+            Some(verifier) => Some(Verifier::decode(verifier)?),
         };
         Some(Self { password, salt, owner, is_pending: state == PENDING })
     }
@@ -102,6 +124,8 @@ pub struct History {
     pub(super) edits: BTreeMap<Revision, Edit>,
     /// The edit that each node's options had at its last start.
     pub(super) positions: BTreeMap<NodeId, Revision>,
+    /// Passwords that the API has ended, latest first.
+    pub(super) revoked: Vec<Verifier>,
     /// Values of the [`Claims`] with which earlier releases marked the credentials.
     pub(super) claims: Vec<(NodeId, String)>,
 }
@@ -122,6 +146,11 @@ fn revision(text: &str) -> Option<Revision> {
     number.parse().ok().zip(node.parse().ok())
 }
 
+fn position(text: &str) -> Option<(Revision, u64)> {
+    let (edit, highest) = text.split_once(',')?;
+    revision(edit).zip(highest.parse().ok())
+}
+
 /// Users who have credentials or a history.
 pub fn users(image: &Image) -> BTreeSet<String> {
     let recorded = values_under(image, format!("{GRANTED}user."))
@@ -137,17 +166,23 @@ impl History {
             history.credentials.extend(credential.map(|credential| (hash, Arc::clone(credential))));
             history.claims.extend(claims.values_of(&Item::credential(user, hash.code())));
         }
+        let mut positions = BTreeMap::new();
         for (key, value) in values_under(image, prefix(user)) {
             if let Some(edit) = key.strip_prefix("edit.") {
                 history.edits.extend(revision(edit).zip(Edit::decode(value)));
             } else if let Some(node) = key.strip_prefix("node.") {
-                history.positions.extend(node.parse::<NodeId>().ok().zip(revision(value)));
+                positions.extend(node.parse::<NodeId>().ok().zip(position(value)));
+            } else if key == "revoked" {
+                history.revoked.extend(value.split(';').filter_map(Verifier::decode));
             }
         }
-        for &revision in history.edits.keys() {
-            let position = history.positions.entry(revision.1).or_insert(revision);
-            *position = revision.max(*position);
+        // A later edit of the node's own replaces its recorded position.
+        for &(number, author) in history.edits.keys() {
+            if positions.get(&author).is_none_or(|(_, highest)| number > *highest) {
+                positions.insert(author, ((number, author), number));
+            }
         }
+        history.positions = positions.into_iter().map(|(node, (revision, _))| (node, revision)).collect();
         history
     }
 
@@ -158,7 +193,16 @@ impl History {
 
     /// Key and value that record a node's position.
     pub(super) fn position_entry(&self, node: NodeId, (number, author): Revision) -> (String, String) {
-        (format!("{}node.{node}", prefix(&self.user)), format!("{number}.{author}"))
+        let highest = self.latest().map_or(number, |((highest, _), _)| highest);
+        (format!("{}node.{node}", prefix(&self.user)), format!("{number}.{author},{highest}"))
+    }
+
+    /// Key and value that revoke the passwords of these mechanisms, if they have any.
+    pub(super) fn revocation_entry(&self, hashes: impl Iterator<Item = Hash>) -> Option<(String, String)> {
+        let ended = hashes.filter_map(|hash| Verifier::of(hash, self.credentials.get(&hash)?));
+        let ended: Vec<_> = ended.filter(|verifier| verifier.salt.len() <= SALT_BYTES_MAX).collect();
+        let all: Vec<_> = ended.iter().chain(&self.revoked).take(REVOKED_MAX).map(Verifier::encode).collect();
+        (!ended.is_empty()).then(|| (format!("{}revoked", prefix(&self.user)), all.join(";")))
     }
 
     pub(super) fn latest(&self) -> Option<(Revision, &Edit)> {
@@ -178,6 +222,9 @@ impl History {
         match self.latest() {
             _ if granted > 0 && granted == self.credentials.len() => Owner::Options,
             Some((_, edit)) => edit.owner,
+            None if !self.claims.is_empty() && self.claims.iter().all(|(_, value)| value != NAMED) => {
+                Owner::Options
+            }
             None if granted > 0 => Owner::Shared,
             None => Owner::Api,
         }

@@ -4,7 +4,8 @@
 //! A password has several writers: the options of each node, and the API. So options count as edits, not as a state to
 //! restore. The [`History`] of a user numbers the edits, and has the one that each node's options have reached. From
 //! that, a [`Start`] tells a new edit from options that are unchanged or merely catch up. A change through the API
-//! overrides all edits so far.
+//! overrides all edits so far, and revokes the password that it replaces. Where options may be stale, they can take
+//! access away, but not give it back.
 
 pub(crate) mod api;
 pub mod claims;
@@ -22,7 +23,7 @@ use klamm_security::sasl::scram::{Hash, ITERATIONS_MIN};
 pub use history::{History, users};
 pub use start::{Outcome, Password, Start, Step};
 
-/// Number of iterations of the credentials and verifiers of options. Stored verifiers depend on it.
+/// Number of iterations of the credentials and verifiers of options.
 pub const ITERATIONS: NonZeroU32 = NonZeroU32::new(ITERATIONS_MIN).unwrap();
 /// Mechanisms for which options store a credential.
 pub const HASHES: [Hash; 2] = [Hash::Sha256, Hash::Sha512];

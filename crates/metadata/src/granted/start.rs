@@ -48,6 +48,8 @@ pub struct Start<P> {
     before: History,
     /// True if only nodes that have left the cluster named the user.
     is_orphan: bool,
+    /// Other members whose options have had the user.
+    peers: Vec<NodeId>,
 }
 
 impl<P: Password> Start<P> {
@@ -63,7 +65,9 @@ impl<P: Password> Start<P> {
             && before.latest().is_none_or(|(_, edit)| edit.password.is_some());
         let has_say =
             has_users || before.positions.contains_key(&node) || before.named_by().any(|other| other == node);
-        has_say.then_some(Self { node, password, salt, before, is_orphan })
+        let peers = before.positions.keys().copied().chain(before.named_by());
+        let peers = peers.filter(|other| *other != node && is_member(image, *other)).collect();
+        has_say.then_some(Self { node, password, salt, before, is_orphan, peers })
     }
 
     pub fn user(&self) -> &str {
@@ -96,29 +100,20 @@ impl<P: Password> Start<P> {
         let claims: Vec<&str> =
             history.open_claims().filter(|(node, _)| *node == self.node).map(|(_, value)| value).collect();
         let was_interrupted = claims.contains(&PENDING);
-        let recorded = history.positions.get(&self.node).copied();
-        let position = recorded.or_else(|| {
-            let imported = history.edits.get(&IMPORTED)?;
-            claims.contains(&fingerprint(&imported.salt).as_str()).then_some(IMPORTED)
-        });
-        let is_ahead = |revision: Revision| {
-            position.is_none_or(|own| revision == own || revision > own && revision.0 != OVERRIDDEN)
-        };
-        let known =
-            history.edits.iter().rev().find(|(revision, edit)| is_ahead(**revision) && self.has(edit));
-        let latest = history.latest();
-        let revokes_orphan = self.password.is_none()
-            && self.is_orphan
-            && latest.is_some_and(|(revision, edit)| {
-                edit.password.is_some() && (revision == IMPORTED || self.before.edits.contains_key(&revision))
-            });
-        if let Some((&revision, _)) = known.filter(|_| !revokes_orphan) {
-            return (recorded != Some(revision)).then(|| history.position_entry(self.node, revision));
+        let (position, latest) = (position(history, history, self.node), history.latest());
+        let goes_back = self.goes_back(history);
+        let known = history.edits.iter().rev().find(|(_, edit)| self.has(edit));
+        if let Some((&revision, _)) = known.filter(|_| !goes_back) {
+            let is_recorded = history.positions.get(&self.node) == Some(&revision);
+            return (!is_recorded).then(|| history.position_entry(self.node, revision));
+        }
+        if self.is_revoked(history) {
+            return None;
         }
         let next = latest.map_or(IMPORTED.0, |((number, _), _)| number + 1);
         let is_owned = history.owner() == Owner::Options || was_interrupted;
         let (number, owner) = if self.password.is_none() {
-            if position.is_none() && claims.is_empty() && !revokes_orphan {
+            if position.is_none() && claims.is_empty() && !goes_back {
                 return None;
             }
             (next, if is_owned { Owner::Options } else { Owner::Api })
@@ -126,7 +121,7 @@ impl<P: Password> Start<P> {
             (next, if is_owned { Owner::Options } else { Owner::Shared })
         } else if position.is_none() && !claims.is_empty() && !was_interrupted {
             // The credentials have changed since an earlier release started this node. Nothing shows that its options have.
-            (OVERRIDDEN, Owner::Shared)
+            (OVERRIDDEN, if is_owned { Owner::Options } else { Owner::Shared })
         } else {
             (next, Owner::Options)
         };
@@ -134,9 +129,32 @@ impl<P: Password> Start<P> {
         let first = history.edits.values().find_map(|edit| edit.password.as_ref());
         let (hash, salt) =
             first.map_or((Hash::Sha256, &self.salt[..]), |first| (first.hash, &first.salt[..]));
-        let password = self.verifier(hash, salt);
+        let password = self.verifier(hash, salt, ITERATIONS);
         let edit = Edit { password, salt: self.salt.to_vec(), owner, is_pending: number != OVERRIDDEN };
         Some(history.edit_entry((number, self.node), &edit))
+    }
+
+    /// True if the options count as a change even if an earlier edit equals them. They may be a stale copy, so a
+    /// password returns only once all members have it again. A removal applies at once.
+    fn goes_back(&self, history: &History) -> bool {
+        // An edit that was made during this start is later than the options.
+        let differs = history.latest().is_some_and(|(revision, edit)| {
+            !self.has(edit) && (revision == IMPORTED || self.before.edits.contains_key(&revision))
+        });
+        let equals = |at: &History, node| Some(self.has(history.edits.get(&position(at, history, node)?)?));
+        let has_changed = || equals(&self.before, self.node) == Some(false);
+        let is_unanimous = || self.peers.iter().all(|peer| equals(history, *peer) == Some(true));
+        differs
+            && match self.password {
+                None => self.is_orphan || has_changed(),
+                Some(_) => has_changed() && is_unanimous() && !self.is_revoked(history),
+            }
+    }
+
+    /// True if the API has ended the password of the options, and has not set it again.
+    fn is_revoked(&self, history: &History) -> bool {
+        history.revoked.iter().any(|verifier| self.matches(verifier))
+            && (history.credentials.is_empty() || !self.agrees_with(history))
     }
 
     /// Brings the credentials in line with the latest edit, unless the API has overridden it.
@@ -177,7 +195,7 @@ impl<P: Password> Start<P> {
     /// True if the options say the same as the edit.
     fn has(&self, edit: &Edit) -> bool {
         match &edit.password {
-            Some(known) => self.verifier(known.hash, &known.salt).as_ref() == Some(known),
+            Some(known) => self.matches(known),
             None => self.password.is_none(),
         }
     }
@@ -189,21 +207,27 @@ impl<P: Password> Start<P> {
 
     /// True if the password of the options works with the mechanism.
     fn is_stored(&self, history: &History, hash: Hash) -> bool {
-        let stored = history.credentials.get(&hash).and_then(|stored| stored.to_scram());
-        stored.is_some_and(|stored| {
-            self.stored_key(hash, &stored.salt, stored.iterations) == Some(stored.stored_key)
-        })
+        let stored = history.credentials.get(&hash).and_then(|stored| Verifier::of(hash, stored));
+        stored.is_some_and(|stored| self.matches(&stored))
     }
 
-    fn verifier(&self, hash: Hash, salt: &[u8]) -> Option<Verifier> {
-        let digest = fingerprint(&self.stored_key(hash, salt, ITERATIONS)?);
-        Some(Verifier { hash, salt: salt.to_vec(), digest })
+    fn matches(&self, known: &Verifier) -> bool {
+        self.verifier(known.hash, &known.salt, known.iterations).as_ref() == Some(known)
     }
 
-    fn stored_key(&self, hash: Hash, salt: &[u8], iterations: NonZeroU32) -> Option<Vec<u8>> {
+    fn verifier(&self, hash: Hash, salt: &[u8], iterations: NonZeroU32) -> Option<Verifier> {
         let salted = self.password.as_ref()?.salted(hash, salt, iterations);
-        Some(Credential::from_salted(hash, &salted, Vec::new(), iterations).stored_key)
+        let digest = fingerprint(&Credential::from_salted(hash, &salted, Vec::new(), iterations).stored_key);
+        Some(Verifier { hash, salt: salt.to_vec(), iterations, digest })
     }
+}
+
+/// The edit of the `present` history that a node's options equalled `at` some time, also under an earlier release.
+fn position(at: &History, present: &History, node: NodeId) -> Option<Revision> {
+    at.positions.get(&node).copied().or_else(|| {
+        let claim = fingerprint(&present.edits.get(&IMPORTED)?.salt);
+        at.claims.contains(&(node, claim)).then_some(IMPORTED)
+    })
 }
 
 /// Begins the history with the password that options stored under an earlier release.
@@ -213,6 +237,6 @@ fn import(history: &History) -> Option<(String, String)> {
         .iter()
         .find(|(hash, _)| history.edits.is_empty() && history.is_granted(**hash))?;
     let salt = stored.salt.to_vec();
-    let password = Some(Verifier { hash, salt: salt.clone(), digest: fingerprint(&stored.stored_key) });
+    let password = Some(Verifier::of(hash, stored)?);
     Some(history.edit_entry(IMPORTED, &Edit { password, salt, owner: history.owner(), is_pending: false }))
 }

@@ -150,32 +150,27 @@ impl World {
 
 #[derive(Clone, Copy, Debug)]
 enum Event {
-    /// The operator edits the file, and restarts a node that has had all earlier edits.
-    Edit(NodeId, Option<char>),
-    /// A node starts with this version of the file: the one that it had, or a later one. A new node may have any.
-    Start(NodeId, usize),
+    /// A node starts with this password in its file, which may be new, current or stale.
+    Start(NodeId, Option<char>),
     Api(Hash, Option<char>),
 }
 
-/// What the operator did and expects. Unlike the cluster, the operator knows which start is a deliberate change.
+/// The rules of the manual.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Operator {
-    versions: Vec<Option<char>>,
-    nodes: BTreeMap<NodeId, usize>,
+    files: BTreeMap<NodeId, Option<char>>,
+    /// The versions of the file that have been applied, and the latest of them.
+    applied: BTreeSet<Option<char>>,
+    latest: Option<char>,
+    revoked: BTreeSet<char>,
     logins: Logins,
     is_api_user: bool,
 }
 
 impl Operator {
-    fn events(&self) -> Vec<Event> {
-        let mut events = Vec::new();
-        let last = self.versions.len() - 1;
-        for node in 1..=3 {
-            let own = self.nodes.get(&node).copied();
-            events.extend((own.unwrap_or(0)..=last).map(|version| Event::Start(node, version)));
-            let edits = [None, Some('a'), Some('b')].into_iter().filter(|new| *new != self.versions[last]);
-            events.extend(edits.filter(|_| own == Some(last)).map(|new| Event::Edit(node, new)));
-        }
+    fn events() -> Vec<Event> {
+        let starts = |node| [None, Some('a'), Some('b')].map(|password| Event::Start(node, password));
+        let mut events: Vec<_> = (1..=3).flat_map(starts).collect();
         let requests = [(Sha256, Some('x')), (Sha512, Some('y')), (Sha256, None), (Sha512, None)];
         events.extend(requests.map(|(hash, password)| Event::Api(hash, password)));
         events
@@ -183,18 +178,26 @@ impl Operator {
 
     fn perform(&mut self, world: &mut World, event: Event) {
         match event {
-            Event::Edit(node, password) => {
-                self.nodes.insert(node, self.versions.len());
-                self.versions.push(password);
-                if password.is_some() || !self.is_api_user {
-                    (self.logins, self.is_api_user) = ([password; 2], false);
+            Event::Start(node, password) => {
+                let has_changed = self.files.get(&node).is_some_and(|before| *before != password);
+                let is_new = !self.applied.contains(&password);
+                if password.is_some() || has_changed || !is_new {
+                    self.files.insert(node, password);
                 }
-                world.start(node, password);
-            }
-            Event::Start(node, version) => {
-                let password = self.versions[version];
-                // Equal files are the same version.
-                self.nodes.insert(node, self.versions.iter().rposition(|one| *one == password).unwrap());
+                let is_unanimous = self.files.values().all(|other| *other == password);
+                let applies = match password {
+                    None => has_changed,
+                    Some(password) => {
+                        is_new || has_changed && is_unanimous && !self.revoked.contains(&password)
+                    }
+                };
+                if applies && password != self.latest {
+                    self.applied.insert(password);
+                    self.latest = password;
+                    if password.is_some() || !self.is_api_user {
+                        (self.logins, self.is_api_user) = ([password; 2], false);
+                    }
+                }
                 let is_outdated = password.is_some() && !self.logins.contains(&password);
                 assert_eq!(world.start(node, password) == Outcome::Outdated, is_outdated);
             }
@@ -202,6 +205,7 @@ impl Operator {
                 let index = usize::from(hash == Sha512);
                 self.is_api_user |= password.is_some() && self.logins == [None; 2];
                 if !self.is_api_user && self.logins[index].is_some() {
+                    self.revoked.extend(self.logins[index].filter(|password| *password < 'x'));
                     self.logins = [None; 2];
                 }
                 self.logins[index] = password;
@@ -214,8 +218,10 @@ impl Operator {
 /// Tries all orders of events. Those that differ only in their salts are continued once.
 fn explore(mut world: World, first: &[Event], depth: usize) {
     let operator = Operator {
-        versions: vec![Some('a')],
-        nodes: [(1, 0), (2, 0)].into(),
+        files: [(1, Some('a')), (2, Some('a'))].into(),
+        applied: [Some('a')].into(),
+        latest: Some('a'),
+        revoked: BTreeSet::new(),
         logins: [Some('a'); 2],
         is_api_user: false,
     };
@@ -223,7 +229,7 @@ fn explore(mut world: World, first: &[Event], depth: usize) {
     let mut level = vec![(world.controller.image.clone(), operator, Vec::new())];
     for _ in 0..depth {
         for (image, operator, path) in std::mem::take(&mut level) {
-            for event in if path.is_empty() { first.to_vec() } else { operator.events() } {
+            for event in if path.is_empty() { first.to_vec() } else { Operator::events() } {
                 let (mut operator, path) = (operator.clone(), [&path[..], &[event]].concat());
                 world.controller.image = image.clone();
                 operator.perform(&mut world, event);
@@ -244,12 +250,17 @@ fn explore(mut world: World, first: &[Event], depth: usize) {
 fn the_latest_deliberate_change_wins_in_every_order() {
     let mut world = World::new();
     assert_eq!(world.start(1, Some('a')), Outcome::Added);
-    explore(world, &[Event::Start(2, 0)], 6);
+    explore(world, &[Event::Start(2, Some('a'))], 6);
 }
 
 #[test]
 fn the_latest_deliberate_change_wins_in_every_order_of_an_upgrade() {
-    let first = [Event::Start(1, 0), Event::Start(3, 0), Event::Edit(1, Some('b')), Event::Edit(1, None)];
+    let first = [
+        Event::Start(1, Some('a')),
+        Event::Start(3, Some('a')),
+        Event::Start(1, Some('b')),
+        Event::Start(1, None),
+    ];
     explore(World::released(), &first, 5);
 }
 
@@ -265,8 +276,12 @@ fn an_upgrade_keeps_and_completes_what_the_api_changed_before_it() {
             assert_eq!(world.start(node, Some('a')), Outcome::Outdated, "{pair:?}");
             assert_eq!(world.logins(), pair.map(Option::flatten), "{pair:?}");
         }
-        world.start(2, Some('b'));
-        assert_eq!(world.logins(), [Some('b'); 2], "{pair:?}");
+        let upgraded = world.controller.image.clone();
+        for password in [Some('b'), None] {
+            world.controller.image = upgraded.clone();
+            world.start(2, password);
+            assert_eq!(world.logins(), [password; 2], "{pair:?}");
+        }
     }
 }
 
@@ -304,7 +319,7 @@ fn a_start_that_crashes_or_is_overtaken_at_any_step_loses_no_change() {
             (Event::Api(Sha512, Some('x')), [None, Some('x')]),
             (Event::Api(Sha256, None), [None; 2]),
             (Event::Api(Sha512, None), [None; 2]),
-            (Event::Edit(2, Some('c')), [Some('c'); 2]),
+            (Event::Start(2, Some('c')), [Some('c'); 2]),
         ] {
             let (mut world, in_flight) = interrupted();
             Operator::default().perform(&mut world, event);
@@ -374,6 +389,32 @@ fn options_that_adopt_a_password_of_the_api_restore_both_mechanisms() {
 }
 
 #[test]
+fn a_password_that_was_copied_from_the_api_does_not_undo_a_later_change() {
+    for later in [Some('y'), None] {
+        let mut world = World::new();
+        world.start(1, Some('a'));
+        world.api(Sha512, Some('x'));
+        world.api(Sha512, later);
+        assert_eq!(world.start(1, Some('x')), Outcome::Outdated);
+        assert_eq!(world.logins(), [None, later]);
+    }
+}
+
+#[test]
+fn nodes_that_go_back_together_restore_the_password() {
+    let mut world = World::new();
+    for (node, password) in [(1, 'a'), (2, 'a'), (1, 'b'), (2, 'b')] {
+        world.start(node, Some(password));
+    }
+    let starts = [1, 2].map(|node| world.begin(node, Some('a')));
+    for step in starts.each_ref().map(|start| start.next(&world.history()).unwrap()) {
+        world.send(step);
+    }
+    assert_eq!(starts.map(|start| world.finish(&start)), [Outcome::Replaced; 2]);
+    assert_eq!(world.logins(), [Some('a'); 2]);
+}
+
+#[test]
 fn the_stored_keys_never_change() {
     let mut world = World::new();
     for (node, password) in [(1, Some('a')), (2, Some('a')), (1, None)] {
@@ -384,8 +425,8 @@ fn the_stored_keys_never_change() {
     // The digest is from Python's hmac and hashlib.
     assert_eq!(
         value("edit.1.1"),
-        "done,options,AAAAAAAAAAAAAAAAAAAAAQ,1,AAAAAAAAAAAAAAAAAAAAAQ,k-2dnJP5UXT_3BoRrubA0A"
+        "done,options,AAAAAAAAAAAAAAAAAAAAAQ,1,AAAAAAAAAAAAAAAAAAAAAQ,4096,k-2dnJP5UXT_3BoRrubA0A"
     );
     assert_eq!(value("edit.2.1"), "done,options,AAAAAAAAAAAAAAAAAAAAAw");
-    assert_eq!(value("node.2"), "1.1");
+    assert_eq!(value("node.2"), "1.1,1");
 }
