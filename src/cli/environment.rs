@@ -138,6 +138,11 @@ impl Options {
         if serves && is_misspelt && !options.has_users(environment) {
             return Err(ConfigError("KLAMM_USER would have no effect: use KLAMM_USERS".to_owned()));
         }
+        // The key suggests this name, and ignoring it would leave the HTTP port open to a proxy's clients.
+        if serves && environment.text("KLAMM_HTTP_TRUST_LOOPBACK")?.is_some() {
+            let fix = "set klamm.http.trust.loopback in the configuration, or with KLAMM_OVERRIDE";
+            return Err(ConfigError(format!("KLAMM_HTTP_TRUST_LOOPBACK would have no effect: {fix}")));
+        }
         if options.allow.is_empty() {
             let text = environment.text("KLAMM_ALLOW")?.unwrap_or_default();
             options.allow =

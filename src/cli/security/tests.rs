@@ -225,6 +225,9 @@ fn settings_that_the_options_do_not_apply_are_named() {
     assert!(warnings.contains("trustStore has no effect on listeners"), "{warnings}");
     let Invocation { options, environment, .. } = invocation("", &[("KLAMM_USER", "a:b")]).unwrap();
     assert!(options.with_environment(&environment).unwrap_err().0.ends_with("use KLAMM_USERS"));
+    let Invocation { options, environment, .. } =
+        invocation("", &[("KLAMM_HTTP_TRUST_LOOPBACK", "false")]).unwrap();
+    assert!(options.with_environment(&environment).unwrap_err().0.contains("klamm.http.trust.loopback"));
 }
 
 #[test]

@@ -6,6 +6,10 @@ use std::path::Path;
 /// Prefixes that other backup tools take without slashes, as in `s3:bucket`.
 const STORES: [&str; 7] = ["s3", "gs", "gcs", "az", "azure", "b2", "sftp"];
 
+fn is_store(prefix: &str) -> bool {
+    STORES.iter().any(|store| store.eq_ignore_ascii_case(prefix))
+}
+
 /// Checks the directory that a command writes its result to. `what` names the option.
 ///
 /// # Errors
@@ -14,14 +18,14 @@ pub fn check(what: &str, path: &Path) -> Result<(), String> {
     let text = path.to_string_lossy();
     // Files of variables and properties keep the quotes.
     let text = text.trim_start_matches(['"', '\'', ' ']);
-    if let Some((store, _)) = text.split_once("//").filter(|(store, _)| STORES.contains(store)) {
+    if let Some((store, _)) = text.split_once("//").filter(|(store, _)| is_store(store)) {
         return Err(format!(
             "{what} must be the path of a local directory, not a URL without its colon ({store}//…)"
         ));
     }
     let Some((prefix, rest)) = text.split_once(':') else { return Ok(()) };
     let is_digit = |character: char| character.is_ascii_digit();
-    let is_store = STORES.iter().any(|store| store.eq_ignore_ascii_case(prefix));
+    let is_store = is_store(prefix);
     let is_time = prefix.ends_with(is_digit) && rest.starts_with(is_digit) && !is_store;
     // A single letter is a drive of Windows.
     if prefix.len() < 2 || prefix.contains('/') || is_time {
@@ -55,6 +59,7 @@ mod tests {
             "s3://secret",
             "S3:secret",
             "s3//secret",
+            "S3//secret",
             " s3://secret",
             "127.0.0.1:/secret",
             "me@host:secret",
