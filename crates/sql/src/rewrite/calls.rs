@@ -90,13 +90,7 @@ impl<'a> Rewriter<'a, '_> {
         Ok(match (name.as_str(), &mut terms[..]) {
             ("count", _) => Type::Number,
             ("sum" | "avg" | "stddev" | "stddev_pop" | "stddev_samp", [term]) => {
-                *term = if matches!(first, Type::Key(_) | Type::Blob) {
-                    term.wrap("klamm_number(", ")", Type::Number)
-                } else if first == Type::Unknown {
-                    term.number_or("NULL")
-                } else {
-                    term.numeric()?
-                };
+                *term = summand(term)?;
                 let kind = if name == "sum" && first.scale().is_some() { first } else { Type::Number };
                 if !name.starts_with("stddev") {
                     name.insert_str(0, "klamm_");
@@ -302,4 +296,15 @@ fn date_arguments<'a>(name: &str, terms: &mut [Term<'a>]) -> Type<'a> {
         };
     }
     kind
+}
+
+/// Converts the argument of an aggregate of numbers.
+fn summand<'a>(term: &Term<'a>) -> Result<Term<'a>> {
+    if matches!(term.kind, Type::Key(_) | Type::Blob) {
+        Ok(term.wrap("klamm_number(", ")", Type::Number))
+    } else if term.kind == Type::Unknown {
+        Ok(term.number_or("NULL"))
+    } else {
+        term.numeric()
+    }
 }
