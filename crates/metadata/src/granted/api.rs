@@ -27,7 +27,9 @@ pub(crate) fn effects(image: &Image, history: &History, hash: Hash, salt: Option
     if let Some(salt) = salt {
         if history.edits.values().any(|edit| edit.salt == salt) {
             // A starting node writes an edit, which a later change may have overtaken.
-            return Effects { is_void: pending.is_none_or(|edit| edit.salt != salt), ..Effects::default() };
+            let is_void = pending.is_none_or(|edit| edit.salt != salt);
+            let entries = history.end_entries([(!is_void).then_some(hash), None], Owner::Options);
+            return Effects { is_void, removed: None, entries };
         }
         // A node of an earlier release is writing both credentials, and waits until it sees them.
         if history.open_claims().any(|(node, value)| value == PENDING && is_member(image, node)) {
@@ -36,7 +38,9 @@ pub(crate) fn effects(image: &Image, history: &History, hash: Hash, salt: Option
     }
     let other = history.credentials.keys().copied().find(|other| *other != hash);
     if salt.is_none() && latest.is_some_and(|(_, edit)| edit.password.is_none()) {
-        return Effects { removed: other.filter(|_| owner == Owner::Options), ..Effects::default() };
+        let removed = other.filter(|_| owner == Owner::Options);
+        let by = if pending.is_some() { Owner::Options } else { Owner::Api };
+        return Effects { is_void: false, removed, entries: history.end_entries([Some(hash), removed], by) };
     }
     let exists = history.credentials.contains_key(&hash);
     // Adding the second mechanism, or deleting what options left beside a new password, completes an earlier change.
@@ -49,6 +53,6 @@ pub(crate) fn effects(image: &Image, history: &History, hash: Hash, salt: Option
         let overridden = Edit { owner, is_pending: false, ..edit.clone() };
         (overridden != *edit).then(|| history.edit_entry(revision, &overridden))
     });
-    let revocation = latest.and_then(|_| history.revocation_entry([hash].into_iter().chain(removed)));
+    let revocation = history.end_entries([Some(hash), removed], Owner::Api);
     Effects { is_void, removed, entries: entry.into_iter().chain(revocation).collect() }
 }

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `edit.<number>.<node>` | an [`Edit`] that this node was the first to start with |
 //! | `node.<node>` | `<number>.<node>` of the edit that this node's options equal, and the highest number at that time |
-//! | `revoked` | the latest passwords that the API has replaced or deleted |
+//! | `ended` | the latest credentials that the API has written or ended, each with who replaced or deleted it |
 //!
 //! Nodes that start together thus never overwrite each other's edits.
 
@@ -25,12 +25,12 @@ use klamm_security::sasl::scram::Hash;
 /// Number and author of an edit. The highest one is the latest.
 pub(super) type Revision = (u64, NodeId);
 
-/// Number of an edit that was overridden before the history began.
+/// Number of an edit that was overridden before it was recorded. Its author is negative if that was the API.
 pub(super) const OVERRIDDEN: u64 = 0;
 /// Revision of the password that an earlier release stored.
 pub(super) const IMPORTED: Revision = (1, -1);
-/// Limits of the revoked credentials that are remembered. Clients use salts of at most 64 bytes.
-const REVOKED_MAX: usize = 32;
+/// Limits of the ended credentials that are remembered. Clients use salts of at most 64 bytes.
+const ENDED_MAX: usize = 32;
 const SALT_BYTES_MAX: usize = 256;
 
 /// Recognizes a password. It is the digest of a SCRAM credential's stored key, so a guess costs as much as for that.
@@ -75,6 +75,10 @@ pub(super) enum Owner {
 }
 
 impl Owner {
+    fn parse(name: &str) -> Option<Self> {
+        [Self::Options, Self::Shared, Self::Api].into_iter().find(|one| one.name() == name)
+    }
+
     fn name(self) -> &'static str {
         match self {
             Self::Options => "options",
@@ -106,8 +110,7 @@ impl Edit {
     fn decode(text: &str) -> Option<Self> {
         let mut fields = text.splitn(4, ',');
         let (state, owner, salt) = (fields.next()?, fields.next()?, BASE64.decode(fields.next()?).ok()?);
-        let owner =
-            [Owner::Options, Owner::Shared, Owner::Api].into_iter().find(|one| one.name() == owner)?;
+        let owner = Owner::parse(owner)?;
         let password = match fields.next() {
             None => None,
             Some(verifier) => Some(Verifier::decode(verifier)?),
@@ -124,8 +127,8 @@ pub struct History {
     pub(super) edits: BTreeMap<Revision, Edit>,
     /// The edit that each node's options had at its last start.
     pub(super) positions: BTreeMap<NodeId, Revision>,
-    /// Passwords that the API has ended, latest first.
-    pub(super) revoked: Vec<Verifier>,
+    /// Former passwords with who ended them, latest first.
+    pub(super) ended: Vec<(Owner, Verifier)>,
     /// Values of the [`Claims`] with which earlier releases marked the credentials.
     pub(super) claims: Vec<(NodeId, String)>,
 }
@@ -172,8 +175,11 @@ impl History {
                 history.edits.extend(revision(edit).zip(Edit::decode(value)));
             } else if let Some(node) = key.strip_prefix("node.") {
                 positions.extend(node.parse::<NodeId>().ok().zip(position(value)));
-            } else if key == "revoked" {
-                history.revoked.extend(value.split(';').filter_map(Verifier::decode));
+            } else if key == "ended" {
+                let entries = value.split(';').filter_map(|entry| entry.split_once(','));
+                history.ended.extend(
+                    entries.filter_map(|(by, verifier)| Owner::parse(by).zip(Verifier::decode(verifier))),
+                );
             }
         }
         // A later edit of the node's own replaces its recorded position.
@@ -197,12 +203,25 @@ impl History {
         (format!("{}node.{node}", prefix(&self.user)), format!("{number}.{author},{highest}"))
     }
 
-    /// Key and value that revoke the passwords of these mechanisms, if they have any.
-    pub(super) fn revocation_entry(&self, hashes: impl Iterator<Item = Hash>) -> Option<(String, String)> {
-        let ended = hashes.filter_map(|hash| Verifier::of(hash, self.credentials.get(&hash)?));
-        let ended: Vec<_> = ended.filter(|verifier| verifier.salt.len() <= SALT_BYTES_MAX).collect();
-        let all: Vec<_> = ended.iter().chain(&self.revoked).take(REVOKED_MAX).map(Verifier::encode).collect();
-        (!ended.is_empty()).then(|| (format!("{}revoked", prefix(&self.user)), all.join(";")))
+    /// Keys and values that record the end of these credentials. A password of the API that options end becomes an
+    /// overridden edit, as it may have been copied into other options.
+    pub(super) fn end_entries(&self, hashes: [Option<Hash>; 2], by: Owner) -> Vec<(String, String)> {
+        let hashes = hashes.into_iter().flatten().filter(|hash| by == Owner::Api || !self.is_granted(*hash));
+        let ended = hashes.filter_map(|hash| Some((by, Verifier::of(hash, self.credentials.get(&hash)?)?)));
+        let ended: Vec<_> = ended.filter(|(_, verifier)| verifier.salt.len() <= SALT_BYTES_MAX).collect();
+        let Some(&(_, first_author)) = self.edits.keys().next().filter(|_| !ended.is_empty()) else {
+            return Vec::new();
+        };
+        let all = ended.iter().chain(&self.ended).take(ENDED_MAX);
+        let all: Vec<_> = all.map(|(by, verifier)| format!("{},{}", by.name(), verifier.encode())).collect();
+        let mut entries = vec![(format!("{}ended", prefix(&self.user)), all.join(";"))];
+        for (count, (_, verifier)) in (1..).zip(ended).filter(|_| by != Owner::Api) {
+            // No credential is written for it, so it has a salt that none has.
+            let salt = verifier.digest.clone().into_bytes();
+            let edit = Edit { password: Some(verifier), salt, owner: Owner::Api, is_pending: false };
+            entries.push(self.edit_entry((OVERRIDDEN, first_author.min(0) - count), &edit));
+        }
+        entries
     }
 
     pub(super) fn latest(&self) -> Option<(Revision, &Edit)> {

@@ -126,9 +126,8 @@ impl<P: Password> Start<P> {
             (next, Owner::Options)
         };
         // The verifiers of a user share a salt, so that a start does not slow down with each edit.
-        let first = history.edits.values().find_map(|edit| edit.password.as_ref());
-        let (hash, salt) =
-            first.map_or((Hash::Sha256, &self.salt[..]), |first| (first.hash, &first.salt[..]));
+        let last = history.edits.values().rev().find_map(|edit| edit.password.as_ref());
+        let (hash, salt) = last.map_or((Hash::Sha256, &self.salt[..]), |last| (last.hash, &last.salt[..]));
         let password = self.verifier(hash, salt, ITERATIONS);
         let edit = Edit { password, salt: self.salt.to_vec(), owner, is_pending: number != OVERRIDDEN };
         Some(history.edit_entry((number, self.node), &edit))
@@ -153,7 +152,8 @@ impl<P: Password> Start<P> {
 
     /// True if the API has ended the password of the options, and has not set it again.
     fn is_revoked(&self, history: &History) -> bool {
-        history.revoked.iter().any(|verifier| self.matches(verifier))
+        let last_end = history.ended.iter().find(|(_, verifier)| self.matches(verifier));
+        last_end.is_some_and(|(by, _)| *by == Owner::Api)
             && (history.credentials.is_empty() || !self.agrees_with(history))
     }
 

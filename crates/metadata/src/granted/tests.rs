@@ -401,6 +401,32 @@ fn a_password_that_was_copied_from_the_api_does_not_undo_a_later_change() {
 }
 
 #[test]
+fn a_password_that_was_copied_from_the_api_does_not_undo_a_later_edit() {
+    for (hash, later) in HASHES.into_iter().flat_map(|hash| [(hash, Some('b')), (hash, None)]) {
+        let mut world = World::new();
+        world.start(1, Some('a'));
+        world.start(2, Some('a'));
+        world.api(hash, Some('x'));
+        world.start(1, later);
+        for node in [2, 3, 2] {
+            assert_eq!(world.start(node, Some('x')), Outcome::Outdated);
+            assert_eq!(world.logins(), [later; 2]);
+        }
+    }
+}
+
+#[test]
+fn a_password_that_the_api_has_set_again_is_not_revoked() {
+    let mut world = World::new();
+    world.start(1, Some('a'));
+    world.api(Sha512, Some('a'));
+    assert_eq!(
+        [None, Some('a')].map(|password| world.start(1, password)),
+        [Outcome::Removed, Outcome::Added]
+    );
+}
+
+#[test]
 fn nodes_that_go_back_together_restore_the_password() {
     let mut world = World::new();
     for (node, password) in [(1, 'a'), (2, 'a'), (1, 'b'), (2, 'b')] {
