@@ -97,8 +97,10 @@ impl Model {
         self.segments.last_mut().unwrap().1.push(batch);
     }
 
+    /// A closed segment below the log start does not count, even before it is removed.
     fn bytes(&self) -> u64 {
-        self.segments.iter().flat_map(|(_, batches)| batches).map(|batch| batch.bytes).sum()
+        let deleted = self.segments.iter().skip(1).take_while(|(base, _)| *base <= self.log_start).count();
+        self.segments[deleted..].iter().flat_map(|(_, batches)| batches).map(|batch| batch.bytes).sum()
     }
 
     /// Removes the oldest segment. The next one then begins at the log start.
@@ -109,6 +111,7 @@ impl Model {
     }
 
     fn retain(&mut self, settings: Settings, now_ms: i64) {
+        self.delete_records(self.log_start);
         if !settings.deletes {
             return;
         }
