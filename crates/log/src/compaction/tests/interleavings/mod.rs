@@ -84,7 +84,7 @@ impl Enumeration {
         }
     }
 
-    /// The second operation runs to its end before the first one goes on.
+    /// The second operation runs to its end before the first one continues.
     fn pairs(mut self) {
         let operations = self.operations.clone();
         for &first in &operations {

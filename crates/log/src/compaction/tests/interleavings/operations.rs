@@ -59,7 +59,7 @@ pub enum Truncation {
 pub enum Fault {
     /// Loses the queued writes and everything in memory.
     Crash,
-    /// Loses the queued writes, and reloads the log while operations go on.
+    /// Loses the queued writes, and reloads the log while operations continue.
     FailedWrite,
     StoppedCleaner,
     DeletedLog,

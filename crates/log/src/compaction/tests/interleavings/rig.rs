@@ -81,7 +81,7 @@ pub struct Running<'a> {
     pub operation: Operation,
     rig: &'a Rig,
     rest: Option<LocalBoxFuture<'a, ()>>,
-    /// It goes on when this many commits are reported.
+    /// It continues when this many commits are reported.
     awaited: usize,
 }
 
