@@ -9,7 +9,7 @@ use std::time::Duration;
 use klamm::broker::{
     Additions, AdminListen, Broker, DataDirectory, Extension, RegistryListener, Service, Settings, StartError,
 };
-use klamm::cli::{self, ClientSettings, Command, FormatOptions, Formatting, Invocation, LogFormat};
+use klamm::cli::{self, Action, ClientSettings, CommandLine, FormatOptions, Formatting, LogFormat};
 use klamm::faults::Faults;
 use klamm::lab::Lab;
 use klamm::logging::LogLevels;
@@ -50,8 +50,8 @@ fn main() {
     if let Some(code) = cli::commands::run(&arguments, commit) {
         end(code);
     }
-    let invocation = Invocation::parse(&arguments, std::env::vars_os()).unwrap_or_else(|error| error.exit());
-    let code = match run_command(invocation) {
+    let line = CommandLine::parse(&arguments, std::env::vars_os()).unwrap_or_else(|error| error.exit());
+    let code = match run_command(line) {
         Ok(()) => 0,
         Err(error) => {
             output::stderr().say(&format!("klamm: {error}"));
@@ -61,8 +61,8 @@ fn main() {
     end(code)
 }
 
-fn run_command(invocation: Invocation) -> Result<(), Box<dyn Error>> {
-    let Invocation { options, environment, warnings, import, .. } = invocation;
+fn run_command(line: CommandLine) -> Result<(), Box<dyn Error>> {
+    let CommandLine { options, environment, warnings } = line;
     let options = options.with_environment(&environment)?;
     let (mut settings, directories, factors) = options.settings_and_directories(&environment)?;
     let levels = start_logging(settings.log_format, environment.text("RUST_LOG")?);
@@ -71,33 +71,33 @@ fn run_command(invocation: Invocation) -> Result<(), Box<dyn Error>> {
     for warning in container.warnings.iter().chain(&warnings) {
         tracing::warn!("{warning}");
     }
-    if let Some(given) = import {
-        descriptors::raise_limit();
-        let imported = directories.import(&given, &settings, &signals::stop_requests()?)?;
-        output::stdout().say(&format!("{imported}\n{AFTER_IMPORT}"));
-        return Ok(());
-    }
     if matches!(
         options.command,
-        Some(Command::ExportMetadata { .. } | Command::Format(_) | Command::Recover { .. })
+        Some(Action::ExportMetadata { .. } | Action::Format(_) | Action::Recover { .. })
     ) {
         directories.prepare(&mut settings, &environment, &CancellationToken::new())?;
     }
     match &options.command {
-        Some(Command::ExportMetadata { to }) => export_metadata(&settings, to),
-        Some(Command::Format(how)) => format(&settings, how),
-        Some(Command::Recover { accept_data_loss }) => recover(&settings, *accept_data_loss),
-        Some(Command::Denied { address, ca }) => block_on(denied(address, ca.as_deref())),
-        Some(Command::Lab(lab)) => {
+        Some(Action::ExportMetadata { to }) => export_metadata(&settings, to),
+        Some(Action::Format(how)) => format(&settings, how),
+        Some(Action::Recover { accept_data_loss }) => recover(&settings, *accept_data_loss),
+        Some(Action::Import(given)) => {
+            descriptors::raise_limit();
+            let imported = directories.import(given, &settings, &signals::stop_requests()?)?;
+            output::stdout().say(&format!("{imported}\n{AFTER_IMPORT}"));
+            Ok(())
+        }
+        Some(Action::Denied { address, ca }) => block_on(denied(address, ca.as_deref())),
+        Some(Action::Lab(lab)) => {
             let text = block_on(lab.run(environment.text("KLAMM_LAB")?, &options.topics))?;
             if !text.is_empty() {
                 output::stdout().say(&text);
             }
             Ok(())
         }
-        Some(Command::Cluster(cluster)) => {
+        Some(Action::Cluster(cluster)) => {
             let stopping = signals::stop_requests()?;
-            block_on(options.run_cluster_in(&environment, cluster, &stopping))
+            block_on(options.run_cluster(&environment, cluster, &stopping))
         }
         None => {
             calibrate_metrics_clock();
@@ -112,8 +112,8 @@ fn run_command(invocation: Invocation) -> Result<(), Box<dyn Error>> {
                     output::stdout().say(&format!("klamm warning: {warning}"));
                 }
             }
-            let offers_registry = environment.has_schema_registry_on_demand(settings.lab);
-            let registry = if offers_registry { None } else { environment.schema_registry()? };
+            let offers_registry = options.node.has_schema_registry_on_demand(&environment, settings.lab);
+            let registry = if offers_registry { None } else { options.node.schema_registry(&environment)? };
             if options.end_with_stdin {
                 signals::exit_on_stdin_eof()?;
             }
@@ -128,10 +128,11 @@ fn run_command(invocation: Invocation) -> Result<(), Box<dyn Error>> {
                 clients: settings.clients.clone(),
                 seed: settings.seed.clone(),
                 has_lab: settings.lab,
-                console: environment.console()?,
+                console: options.node.console(&environment)?,
                 registry,
                 offers_registry,
-                is_registry_implied: offers_registry && !environment.has_schema_registry_on_demand(false),
+                is_registry_implied: offers_registry
+                    && !options.node.has_schema_registry_on_demand(&environment, false),
                 is_of_helper,
                 container,
             };

@@ -18,9 +18,10 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::invocation::REMOTE;
 use super::topics::{self, SeedTopic};
-use super::{ClusterOptions, Environment, Invocation, LogFormat, Options, Settings, secrets, users};
+use super::{
+    Arguments, ClusterOptions, CommandLine, Environment, LogFormat, NodeOptions, Settings, secrets, users,
+};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::platform;
@@ -92,13 +93,14 @@ impl NodeCommand {
     }
 
     /// Returns the settings that the node will have.
-    fn settings(&self, environment: &Environment) -> Result<Settings, ConfigError> {
+    fn settings(&self, inherited: &NodeOptions, environment: &Environment) -> Result<Settings, ConfigError> {
         let arguments = ["klamm"].into_iter().chain(self.arguments.iter().map(String::as_str));
         let arguments: Vec<OsString> = arguments.map(OsString::from).collect();
         let variables = environment.texts().into_iter().filter(|(name, _)| name != USERS_VARIABLE);
-        let Invocation { options, environment, .. } =
-            Invocation::parse(&arguments, variables.map(|(name, value)| (name.into(), value.into())))
+        let CommandLine { mut options, environment, .. } =
+            CommandLine::parse(&arguments, variables.map(|(name, value)| (name.into(), value.into())))
                 .map_err(|error| ConfigError(error.to_string()))?;
+        options.node = options.node.or(inherited.clone());
         options.with_environment(&environment)?.settings(&environment)
     }
 }
@@ -106,7 +108,7 @@ impl NodeCommand {
 /// Creates the command lines of the nodes. With three or more nodes, all topics have three replicas, and a write
 /// waits for two.
 fn node_commands(
-    options: &Options,
+    options: &Arguments,
     cluster: &ClusterOptions,
     directory: &Path,
     ports: &[u16],
@@ -200,8 +202,12 @@ fn node_directory(directory: &Path, id: u16) -> PathBuf {
 }
 
 /// Gives each node the next port for its schema registry, or any free one.
-fn add_registries(node_commands: &mut [NodeCommand], environment: &Environment) -> Result<(), ConfigError> {
-    let Some((host, first)) = environment.schema_registry()? else { return Ok(()) };
+fn add_registries(
+    node_commands: &mut [NodeCommand],
+    options: &NodeOptions,
+    environment: &Environment,
+) -> Result<(), ConfigError> {
+    let Some((host, first)) = options.schema_registry(environment)? else { return Ok(()) };
     for plan in node_commands {
         let port = if first == 0 { 0 } else { first.saturating_add(plan.id - 1) };
         plan.arguments.push(format!("--schema-registry={}", host_port(&host, port)));
@@ -216,24 +222,12 @@ enum Event {
     Exited(u16, io::Result<ExitStatus>),
 }
 
-impl Options {
+impl Arguments {
     /// Runs the cluster until it is stopped or no node is left.
     ///
     /// # Errors
     /// See [`ClusterError`]. No node is left running.
     pub async fn run_cluster(
-        &self,
-        cluster: &ClusterOptions,
-        stopping: &CancellationToken,
-    ) -> Result<(), ClusterError> {
-        self.run_cluster_in(&std::env::vars_os().collect(), cluster, stopping).await
-    }
-
-    /// Runs the cluster with the variables of an [`Invocation`].
-    ///
-    /// # Errors
-    /// As [`Self::run_cluster`].
-    pub async fn run_cluster_in(
         &self,
         environment: &Environment,
         cluster: &ClusterOptions,
@@ -269,10 +263,10 @@ impl Options {
         let ports = ports(cluster)?;
         let mut node_commands = node_commands(self, cluster, &directory, &ports, &security);
         let stored_id = resume(&mut node_commands, &directory)?;
-        add_registries(&mut node_commands, environment)?;
-        environment.console()?;
+        add_registries(&mut node_commands, &self.node, environment)?;
+        self.node.console(environment)?;
         // Invalid settings are reported once, before any node runs.
-        let settings = node_commands.iter().map(|plan| plan.settings(environment));
+        let settings = node_commands.iter().map(|plan| plan.settings(&self.node, environment));
         let settings: Vec<Settings> = settings.collect::<Result<_, _>>()?;
         let Some((plan, first)) = node_commands.first().zip(settings.first()) else {
             return Err(ClusterError::AllExited);
@@ -285,7 +279,7 @@ impl Options {
             .or(stored_id)
             .unwrap_or_else(|| kafka_id(random_kafka_id(&mut rand::rng())));
         private::create_directory(&directory)?;
-        let mut nodes = Nodes::start(&node_commands, &cluster_id, environment)?;
+        let mut nodes = Nodes::start(&node_commands, &cluster_id, &self.node.child_variables(environment))?;
         let serving = async {
             let urls = nodes.serve(&node_commands).await?;
             let registry =
@@ -328,8 +322,10 @@ impl Options {
             arguments.push("--tls".to_owned());
         }
         if self.tls || !users.is_empty() {
-            arguments
-                .extend(["--secrets-dir".to_owned(), secrets::directory(environment)?.display().to_string()]);
+            arguments.extend([
+                "--secrets-dir".to_owned(),
+                secrets::directory(&self.node, environment)?.display().to_string(),
+            ]);
         }
         if users.is_empty() {
             return Ok((arguments, None));
@@ -390,7 +386,7 @@ impl Nodes {
     fn start(
         node_commands: &[NodeCommand],
         cluster_id: &str,
-        environment: &Environment,
+        variables: &[(&str, String)],
     ) -> Result<Self, ClusterError> {
         let program = std::env::current_exe()?;
         let (sender, events) = mpsc::channel(node_commands.len() * 2);
@@ -402,8 +398,7 @@ impl Nodes {
                 .arg("--end-with-stdin")
                 .env_remove(USERS_VARIABLE)
                 .env("CLUSTER_ID", cluster_id)
-                .envs(environment.console_variables())
-                .envs(environment.path(REMOTE).map(|url| (REMOTE, url)))
+                .envs(variables.iter().cloned())
                 // Never written to. Stays open as long as this process lives.
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
@@ -515,8 +510,8 @@ mod tests {
     use super::*;
 
     fn command_lines(arguments: &[&str]) -> Vec<String> {
-        let options = Options::try_parse_from(["klamm"].iter().chain(arguments)).unwrap();
-        let Some(crate::cli::Command::Cluster(cluster)) = &options.command else { panic!("not a cluster") };
+        let options = Arguments::try_parse_from(["klamm"].iter().chain(arguments)).unwrap();
+        let Some(crate::cli::Action::Cluster(cluster)) = &options.command else { panic!("not a cluster") };
         let ports = ports(cluster).unwrap();
         let lines = node_commands(&options, cluster, Path::new("/d"), &ports, &[]);
         lines.iter().map(|plan| plan.arguments.join(" ")).collect()
@@ -552,7 +547,12 @@ mod tests {
         {
             let mut nodes =
                 [1, 2].map(|id| NodeCommand { id, address: String::new(), arguments: Vec::new() });
-            add_registries(&mut nodes, &[("KLAMM_SCHEMA_REGISTRY", value)].into_iter().collect()).unwrap();
+            add_registries(
+                &mut nodes,
+                &NodeOptions::default(),
+                &[("KLAMM_SCHEMA_REGISTRY", value)].into_iter().collect(),
+            )
+            .unwrap();
             assert_eq!(
                 nodes.map(|node| node.arguments),
                 expected.map(|address| [format!("--schema-registry={address}")])

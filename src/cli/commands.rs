@@ -7,6 +7,7 @@ use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, Command, value_parser};
 use clap_complete::Shell;
 
+use klamm_base::text;
 use klamm_command::Subcommand;
 
 /// The commands by task. `klamm tools` lists the rest of Kafka's.
@@ -158,11 +159,10 @@ pub(super) fn with_hint(error: clap::Error, arguments: &[OsString]) -> clap::Err
         .take_while(|one| **one != *word)
         .find_map(|one| tree.find_subcommand(one))
         .map(Command::get_name);
-    let similar = tree
-        .get_subcommands()
-        .map(|command| (strsim::jaro_winkler(&word, command.get_name()), command.get_name()))
-        .filter(|(score, _)| *score > 0.8)
-        .max_by(|one, other| one.0.total_cmp(&other.0));
+    let names = || tree.get_subcommands().map(Command::get_name);
+    let shares_prefix = |name: &&str| word.len() > 1 && (name.starts_with(&word) || word.starts_with(name));
+    let similar = text::closest(&word, names(), (word.len() / 3).clamp(1, 3))
+        .or_else(|| names().filter(shares_prefix).min_by_key(|name| name.len().abs_diff(word.len())));
     let hint = match (inside, &*word, similar) {
         (Some("cluster"), "cluster-id" | "list-endpoints" | "unregister" | "unregister-controller", _) => {
             format!("Kafka's tool is klamm kafka-cluster {word}")
@@ -176,8 +176,8 @@ pub(super) fn with_hint(error: clap::Error, arguments: &[OsString]) -> clap::Err
         (None, "serve" | "server" | "start" | "run" | "up" | "broker", _) => {
             "klamm runs a broker without a command".to_owned()
         }
-        (None, _, Some((_, name))) if name == word => format!("the command comes first: klamm {name} …"),
-        (None, _, Some((_, name))) => format!("did you mean klamm {name}?"),
+        (None, _, Some(name)) if name == word => format!("the command comes first: klamm {name} …"),
+        (None, _, Some(name)) => format!("did you mean klamm {name}?"),
         (None, _, None) => "klamm -h lists the commands".to_owned(),
     };
     tree.error(error.kind(), format!("unexpected argument '{}'\n\n  tip: {hint}", word.escape_debug()))
@@ -186,7 +186,7 @@ pub(super) fn with_hint(error: clap::Error, arguments: &[OsString]) -> clap::Err
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::Invocation;
+    use crate::cli::CommandLine;
 
     #[test]
     fn one_screen_lists_every_command_that_kafka_lacks() {
@@ -219,7 +219,7 @@ mod tests {
             ("lab creat", "'create'"),
         ] {
             let words: Vec<OsString> = format!("klamm {line}").split(' ').map(Into::into).collect();
-            let error = Invocation::parse(&words, []).expect_err(line).to_string();
+            let error = CommandLine::parse(&words, []).expect_err(line).to_string();
             assert!(error.contains(hint), "{line}: {error}");
         }
     }

@@ -1,8 +1,7 @@
 //! Settings of the web console: `--console` and its two companions, or their variables.
 
-use clap::{Arg, value_parser};
-
-use super::Environment;
+use super::environment::boolean;
+use super::{Environment, NodeOptions};
 use klamm_config::key::ConfigError;
 use klamm_console::{Mode, Settings};
 
@@ -10,44 +9,26 @@ pub(super) const MODE: &str = "KLAMM_CONSOLE";
 pub(super) const HOSTS: &str = "KLAMM_CONSOLE_HOST";
 pub(super) const REGISTRY: &str = "KLAMM_CONSOLE_SCHEMA_REGISTRY";
 
-/// Options that set these variables.
-pub(super) fn arguments() -> [Arg; 3] {
-    let option = |variable: &'static str, long: &'static str| {
-        Arg::new(variable).long(long).value_parser(value_parser!(std::path::PathBuf))
-    };
-    [
-        option(MODE, "console").value_name("on|read-only|off").help(
-            "Web console on the HTTP port (variable: KLAMM_CONSOLE) [default: on if the broker has users or the port is on loopback]",
-        ),
-        option(HOSTS, "console-host").value_name("NAMES").help(
-            "Further host names under which browsers open the HTTP ports without a login, separated by commas (variable: KLAMM_CONSOLE_HOST)",
-        ),
-        option(REGISTRY, "console-schema-registry").value_name("URL").help(
-            "External schema registry with which the console decodes records (variable: KLAMM_CONSOLE_SCHEMA_REGISTRY) \
-             [default: the built-in one]",
-        ),
-    ]
-}
-
-impl Environment {
+impl NodeOptions {
     /// Settings of the console; `None` if it is off.
     ///
     /// # Errors
     /// A value is invalid.
-    pub fn console(&self) -> Result<Option<Settings>, ConfigError> {
-        let mode = match (self.text(MODE)?.map(str::trim), self.flag(MODE)) {
+    pub fn console(&self, environment: &Environment) -> Result<Option<Settings>, ConfigError> {
+        let mode = environment.option_or_text(self.console.as_deref(), MODE)?;
+        let mode = match (mode.map(str::trim), mode.and_then(boolean)) {
             (None, _) => None,
             (Some("read-only"), _) => Some(Mode::ReadOnly),
-            (Some(_), Ok(true)) => Some(Mode::On),
-            (Some(_), Ok(false)) => return Ok(None),
-            (Some(text), Err(_)) => {
+            (Some(_), Some(true)) => Some(Mode::On),
+            (Some(_), Some(false)) => return Ok(None),
+            (Some(text), None) => {
                 return Err(ConfigError(format!(
                     "--console ({MODE}): invalid value {text:?}: expected on, read-only or off"
                 )));
             }
         };
-        let hosts: Vec<String> = self
-            .text(HOSTS)?
+        let hosts: Vec<String> = environment
+            .option_or_text(self.console_host.as_deref(), HOSTS)?
             .into_iter()
             .flat_map(|text| text.split(','))
             .map(|name| name.trim().to_owned())
@@ -62,37 +43,35 @@ impl Environment {
             )));
         }
         // A page does not wait for retries.
-        let registry = self.text(REGISTRY)?.map(|url| {
-            let properties = [("schema.registry.url", url), ("max.retries", "0")];
-            klamm_registry_client::Settings::take(
-                &mut properties.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
-            )
-        });
+        let registry =
+            environment.option_or_text(self.console_schema_registry.as_deref(), REGISTRY)?.map(|url| {
+                let properties = [("schema.registry.url", url), ("max.retries", "0")];
+                klamm_registry_client::Settings::take(
+                    &mut properties.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+                )
+            });
         let registry = registry
             .transpose()
             .map_err(|failure| ConfigError(format!("--console-schema-registry ({REGISTRY}): {failure}")))?;
         Ok(Some(Settings { mode, hosts, registry }))
     }
-
-    /// The console's variables that are set, for the nodes of `klamm cluster`.
-    pub(super) fn console_variables(&self) -> Vec<(&'static str, String)> {
-        [MODE, HOSTS, REGISTRY]
-            .into_iter()
-            .filter_map(|name| Some((name, self.text(name).ok()??.to_owned())))
-            .collect()
-    }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::Invocation;
+    use super::super::CommandLine;
     use super::*;
 
     fn mode(arguments: &[&str], variable: Option<&str>) -> Result<Option<Option<Mode>>, String> {
         let arguments: Vec<_> = ["klamm"].iter().chain(arguments).map(Into::into).collect();
         let variables = variable.map(|value| (MODE.into(), value.into()));
-        let invocation = Invocation::parse(&arguments, variables).map_err(|error| error.to_string())?;
-        Ok(invocation.environment.console().map_err(|error| error.to_string())?.map(|settings| settings.mode))
+        let line = CommandLine::parse(&arguments, variables).map_err(|error| error.to_string())?;
+        Ok(line
+            .options
+            .node
+            .console(&line.environment)
+            .map_err(|error| error.to_string())?
+            .map(|settings| settings.mode))
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use clap::ValueEnum as _;
 
-use super::{Command, LogFormat, Options};
+use super::{Arguments, LogFormat};
 use klamm_config::file;
 use klamm_config::key::ConfigError;
 
@@ -28,6 +28,15 @@ impl<N: Into<OsString>, V: Into<OsString>> FromIterator<(N, V)> for Environment 
     }
 }
 
+/// Parses a boolean in its usual spellings.
+pub(super) fn boolean(text: &str) -> Option<bool> {
+    match text.trim().to_ascii_lowercase().as_str() {
+        "1" | "true" | "yes" | "y" | "on" | "t" => Some(true),
+        "0" | "false" | "no" | "n" | "off" | "f" => Some(false),
+        _ => None,
+    }
+}
+
 impl Environment {
     /// Returns the value of a variable, if it is set.
     ///
@@ -37,6 +46,18 @@ impl Environment {
         let Some(value) = self.0.get(name) else { return Ok(None) };
         let text = value.to_str().ok_or_else(|| ConfigError(format!("the variable {name} is not UTF-8")))?;
         Ok(Some(text).filter(|text| !text.trim().is_empty()))
+    }
+
+    /// Returns the value of an option, or else that of its variable. A blank value counts as none.
+    pub(super) fn option_or_text<'a>(
+        &'a self,
+        option: Option<&'a str>,
+        name: &str,
+    ) -> Result<Option<&'a str>, ConfigError> {
+        match option {
+            Some(text) => Ok(Some(text).filter(|text| !text.trim().is_empty())),
+            None => self.text(name),
+        }
     }
 
     /// Returns the first of these variables that is set, without surrounding white space.
@@ -61,14 +82,10 @@ impl Environment {
         Ok(self.text(name)?.map_or_else(Vec::new, |text| text.split(',').map(str::to_owned).collect()))
     }
 
-    /// Reads a boolean in its usual spellings.
+    /// Reads a boolean, which is false by default.
     pub(super) fn flag(&self, name: &str) -> Result<bool, ConfigError> {
         let Some(text) = self.text(name)? else { return Ok(false) };
-        match text.trim().to_ascii_lowercase().as_str() {
-            "1" | "true" | "yes" | "y" | "on" | "t" => Ok(true),
-            "0" | "false" | "no" | "n" | "off" | "f" => Ok(false),
-            _ => Err(ConfigError::value(name, text, "expected true or false")),
-        }
+        boolean(text).ok_or_else(|| ConfigError::value(name, text, "expected true or false"))
     }
 
     /// All variables with UTF-8 values.
@@ -107,7 +124,7 @@ impl Environment {
     }
 }
 
-impl Options {
+impl Arguments {
     /// Fills options that the command line does not set from `KLAMM_*` variables.
     ///
     /// # Errors
@@ -132,7 +149,7 @@ impl Options {
         if options.users.is_empty() {
             options.users = environment.list("KLAMM_USERS")?;
         }
-        let serves = matches!(options.command, None | Some(Command::Cluster(_)));
+        let serves = options.is_for_broker_or_cluster();
         // The option is --user, so this name is an easy mistake, which would leave the broker open.
         let is_misspelt = environment.text("KLAMM_USER")?.is_some_and(|text| text.contains(':'));
         if serves && is_misspelt && !options.has_users(environment) {
@@ -181,8 +198,8 @@ mod tests {
 
     use super::*;
 
-    fn options(arguments: &[&str], variables: &[(&str, &str)]) -> Result<Options, String> {
-        let options = Options::try_parse_from(["klamm"].iter().chain(arguments)).unwrap();
+    fn options(arguments: &[&str], variables: &[(&str, &str)]) -> Result<Arguments, String> {
+        let options = Arguments::try_parse_from(["klamm"].iter().chain(arguments)).unwrap();
         let environment = variables.iter().copied().collect();
         options.with_environment(&environment).map_err(|error| error.0)
     }
@@ -256,7 +273,7 @@ mod tests {
         let bytes = || OsString::from_vec(b"/d\xff".to_vec());
         let environment =
             |name: &str| Environment::from_iter([(OsString::from(name), bytes()), ("PATH".into(), bytes())]);
-        let with = |name: &str| Options::default().with_environment(&environment(name));
+        let with = |name: &str| Arguments::default().with_environment(&environment(name));
         assert_eq!(with("KLAMM_DATA_DIR").unwrap().data_dir, Some(PathBuf::from(bytes())));
         assert_eq!(with("KLAMM_LISTEN").unwrap_err().0, "the variable KLAMM_LISTEN is not UTF-8");
         assert_eq!(environment("KAFKA_X").keys().unwrap_err().0, "the variable KAFKA_X is not UTF-8");

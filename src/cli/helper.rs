@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
-use super::{Environment, Options, Settings, shared, warnings};
+use super::{Arguments, Environment, Settings, shared, warnings};
 use klamm_config::key::ConfigError;
 use klamm_config::listener::{self, Listener, host_port};
 use klamm_config::{BrokerConfig, unused};
@@ -24,7 +24,7 @@ impl Environment {
     }
 }
 
-impl Options {
+impl Arguments {
     /// True if `listeners` is in a helper's configuration, and so replaces the helper's `--listen`. The variables that
     /// the broker inherits from the application do not count.
     pub(super) fn has_listeners_of_test(&self, environment: &Environment) -> Result<bool, ConfigError> {
@@ -99,7 +99,7 @@ mod tests {
         let own = ["klamm".to_owned(), "--ephemeral".to_owned(), format!("--listen=127.0.0.1:{port}")];
         let arguments = own.into_iter().chain(keys.iter().map(|pair| format!("--override={pair}")));
         let environment: Environment = [(VARIABLE, "1")].iter().chain(variables).copied().collect();
-        Options::try_parse_from(arguments).expect("valid options").settings(&environment)
+        Arguments::try_parse_from(arguments).expect("valid options").settings(&environment)
     }
 
     #[test]

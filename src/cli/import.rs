@@ -15,7 +15,7 @@ use klamm_import::{ImportError, Imported};
 pub(super) const COMMAND: &str = "import";
 const DIRECTORIES: &str = "directories";
 
-/// Definition of the subcommand. It is no variant of [`super::Command`], which Rust programs may match exhaustively.
+/// Definition of the subcommand.
 pub(super) fn command() -> clap::Command {
     let about = "Copy a stopped Apache Kafka node into the data directory";
     let details = "Imports records, committed offsets, transactions, configurations, ACLs and users from the \

@@ -1,17 +1,11 @@
-//! Complete command line: [`Options`], and the options that stand for a variable or may follow `cluster`.
+//! Complete command line: [`Arguments`], with the options that may follow `cluster`.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
 
 use clap::error::{ContextKind, ErrorKind};
-use clap::{Arg, ArgMatches, CommandFactory as _, FromArgMatches as _, value_parser};
+use clap::{Arg, ArgMatches, CommandFactory as _, FromArgMatches as _};
 
-use super::registry::SCHEMA_REGISTRY;
-use super::{Command, Environment, Options, commands, console, import};
-
-pub(super) const USERS_FILE: &str = "KLAMM_USERS_FILE";
-pub(super) const SECRETS_DIR: &str = "KLAMM_SECRETS_DIR";
-pub(super) const REMOTE: &str = "KLAMM_REMOTE";
+use super::{Action, Arguments, Environment, NodeOptions, commands, import};
 
 /// Options that may also follow `cluster`. They are not global: clap would drop the values before a subcommand if
 /// there are some after it.
@@ -19,67 +13,36 @@ const OF_NODES: [&str; 10] = [
     "tls",
     "users",
     "allow",
-    USERS_FILE,
-    SECRETS_DIR,
-    SCHEMA_REGISTRY,
-    REMOTE,
-    console::MODE,
-    console::HOSTS,
-    console::REGISTRY,
+    "users-file",
+    "secrets-dir",
+    "schema-registry",
+    "remote",
+    "console",
+    "console-host",
+    "console-schema-registry",
 ];
 
 /// Arguments and variables of a process.
 #[derive(Debug)]
-#[non_exhaustive]
-pub struct Invocation {
-    pub options: Options,
-    /// Variables, with the values of `--users-file`, `--secrets-dir`, `--schema-registry`, `--remote` and the console's options.
+pub struct CommandLine {
+    pub options: Arguments,
     pub environment: Environment,
     /// Warnings about the arguments and variables.
     pub warnings: Vec<String>,
-    /// Arguments of `klamm import`, for which the options have no command.
-    pub import: Option<Vec<PathBuf>>,
 }
 
 /// Definition of the command line.
 pub(crate) fn command() -> clap::Command {
-    let path = |variable: &'static str, long: &'static str| {
-        Arg::new(variable).long(long).value_parser(value_parser!(PathBuf))
-    };
-    let command = Options::command().help_template(format!("{{about}}\n\n{}\nOptions:\n{{options}}{{after-help}}", commands::overview()))
+    let command = Arguments::command()
+        .help_template(format!("{{about}}\n\n{}\nOptions:\n{{options}}{{after-help}}", commands::overview()))
         .subcommand(import::command())
-        .arg(
-            path(USERS_FILE, "users-file")
-                .value_name("FILE")
-                .help("File with users as for --user, one NAME:PASSWORD per line (variable: KLAMM_USERS_FILE)"),
-        )
-        .arg(path(SECRETS_DIR, "secrets-dir").value_name("DIR").help(
-            "Directory with the CA for --tls and the shared secret for inter-node authentication; all nodes of a \
-             cluster need the same files (variable: KLAMM_SECRETS_DIR) [default: ~/.local/share/klamm-tls]",
-        ))
-        .arg(
-            path(SCHEMA_REGISTRY, "schema-registry")
-                .value_name("HOST:PORT")
-                .num_args(0..=1)
-                .require_equals(true)
-                .default_missing_value("true")
-                .help(
-                    "Serve a Confluent-compatible schema registry, by default on localhost:8081; the other nodes of \
-                     klamm cluster use the next ports. For a single node, on-demand means a free port and a start at the \
-                     first connection (variable: KLAMM_SCHEMA_REGISTRY, true or HOST:PORT)",
-                ),
-        )
-        .arg(path(REMOTE, "remote").value_name("URL").help(
-            "Tiered storage for topics with remote.storage.enable=true: s3://BUCKET/PREFIX, az://CONTAINER/PREFIX, \
-             gs://BUCKET/PREFIX or a directory; all nodes of a cluster need the same (variable: KLAMM_REMOTE)",
-        ))
-        .args(console::arguments());
+        .args(NodeOptions::definitions());
     let of_nodes = command.get_arguments().filter(|one| OF_NODES.contains(&one.get_id().as_str()));
     let of_nodes: Vec<Arg> = of_nodes.cloned().collect();
     command.mut_subcommand("cluster", |cluster| cluster.args(of_nodes))
 }
 
-impl Invocation {
+impl CommandLine {
     /// Parses the arguments, of which the first is the name of the program.
     ///
     /// # Errors
@@ -92,9 +55,18 @@ impl Invocation {
         let matches = command()
             .try_get_matches_from(arguments)
             .map_err(|error| commands::with_hint(without_password(error, arguments), arguments))?;
-        let mut options = Options::from_arg_matches(&matches)?;
-        let after = matches.subcommand_matches("cluster");
-        if let Some(after) = after {
+        let mut options = Arguments::from_arg_matches(&matches)?;
+        options.command = options.command.or_else(|| import::arguments(&matches).map(Action::Import));
+        options.node = NodeOptions::from_matches(&matches);
+        if let Some(after) = matches.subcommand_matches("cluster") {
+            for option in NodeOptions::definitions() {
+                let name = option.get_id().as_str();
+                if matches.contains_id(name) && after.contains_id(name) {
+                    let text = format!("the argument '--{name}' cannot be used multiple times");
+                    return Err(command().error(ErrorKind::ArgumentConflict, text));
+                }
+            }
+            options.node = options.node.or(NodeOptions::from_matches(after));
             let list = |id: &str| after.get_many::<String>(id).into_iter().flatten().cloned();
             options.tls |= after.get_flag("tls");
             options.users.extend(list("users"));
@@ -103,35 +75,12 @@ impl Invocation {
         if matches.subcommand().is_some() {
             keep_values_before_subcommand(&mut options, arguments);
         }
-        let mut variables: Vec<(OsString, OsString)> = variables.into_iter().collect();
-        for (variable, option) in [
-            (USERS_FILE, "--users-file"),
-            (SECRETS_DIR, "--secrets-dir"),
-            (SCHEMA_REGISTRY, "--schema-registry"),
-            (REMOTE, "--remote"),
-            (console::MODE, "--console"),
-            (console::HOSTS, "--console-host"),
-            (console::REGISTRY, "--console-schema-registry"),
-        ] {
-            let value = |matches: &ArgMatches| matches.get_one::<PathBuf>(variable).cloned();
-            match (value(&matches), after.and_then(value)) {
-                (Some(_), Some(_)) => {
-                    let text = format!("the argument '{option}' cannot be used multiple times");
-                    return Err(command().error(ErrorKind::ArgumentConflict, text));
-                }
-                (Some(path), None) | (None, Some(path)) => {
-                    variables.retain(|(name, _)| name != variable);
-                    variables.push((variable.into(), path.into()));
-                }
-                (None, None) => {}
-            }
-        }
         let environment: Environment = variables.into_iter().collect();
         let mut warnings = warnings(&options, &matches);
-        if options.command.is_none() {
+        if options.is_for_broker() {
             warnings.extend(super::warnings::of_variables(&environment.texts()));
         }
-        Ok(Self { options, environment, warnings, import: import::arguments(&matches) })
+        Ok(Self { options, environment, warnings })
     }
 }
 
@@ -150,7 +99,7 @@ fn with_registry_address(arguments: &[OsString]) -> Vec<OsString> {
 }
 
 /// Restores the values of repeatable global options that clap drops if the option also follows the subcommand.
-fn keep_values_before_subcommand(options: &mut Options, arguments: &[OsString]) {
+fn keep_values_before_subcommand(options: &mut Arguments, arguments: &[OsString]) {
     let local = |one: Arg| one.global(false);
     let command = command().mut_arg("overrides", local).mut_arg("topics", local).ignore_errors(true);
     let Ok(matches) = command.try_get_matches_from(arguments) else { return };
@@ -162,11 +111,12 @@ fn keep_values_before_subcommand(options: &mut Options, arguments: &[OsString]) 
     }
 }
 
-fn warnings(options: &Options, matches: &ArgMatches) -> Vec<String> {
+fn warnings(options: &Arguments, matches: &ArgMatches) -> Vec<String> {
     let mut warnings = Vec::new();
-    let unused: &[&str] = match options.command {
-        None | Some(Command::Cluster(_)) => &["listen", "advertise", "join", "admin_listen", "seed", "lab"],
-        Some(_) => &OF_NODES,
+    let unused: &[&str] = if options.is_for_broker_or_cluster() {
+        &["listen", "advertise", "join", "admin_listen", "seed", "lab"]
+    } else {
+        &OF_NODES
     };
     if let Some(subcommand) = matches.subcommand_name() {
         let is_given = |id: &str| matches.value_source(id) == Some(clap::parser::ValueSource::CommandLine);

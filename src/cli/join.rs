@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::Options;
+use super::Arguments;
 use klamm_config::cluster::is_localhost;
 use klamm_config::listener::{self, Listener};
 use klamm_config::{BrokerConfig, ConfigError};
 
-impl Options {
+impl Arguments {
     /// Applies `--join`: sets the bootstrap servers, and makes this node a voter if it is a controller.
     pub(super) fn join(&self, values: &mut BTreeMap<String, String>) -> Result<(), ConfigError> {
         let servers: Vec<&str> =

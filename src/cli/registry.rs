@@ -1,6 +1,7 @@
 //! Address of the schema registry: `--schema-registry`, or its variable.
 
-use super::Environment;
+use super::environment::boolean;
+use super::{Environment, NodeOptions};
 use klamm_config::key::ConfigError;
 use klamm_config::listener::parse_host_port;
 
@@ -8,14 +9,16 @@ pub(super) const SCHEMA_REGISTRY: &str = "KLAMM_SCHEMA_REGISTRY";
 /// Where clients and their examples expect a registry.
 const DEFAULT: (&str, u16) = ("localhost", 8081);
 
-impl Environment {
+impl NodeOptions {
     /// True if the schema registry gets a free port, and starts when its first client connects. That is the default with
     /// the lab.
     #[must_use]
-    pub fn has_schema_registry_on_demand(&self, has_lab: bool) -> bool {
-        self.text(SCHEMA_REGISTRY).is_ok_and(|text| match text.unwrap_or_default().trim() {
-            "" => has_lab,
-            text => text == "on-demand",
+    pub fn has_schema_registry_on_demand(&self, environment: &Environment, has_lab: bool) -> bool {
+        environment.option_or_text(self.schema_registry.as_deref(), SCHEMA_REGISTRY).is_ok_and(|text| {
+            match text.unwrap_or_default().trim() {
+                "" => has_lab,
+                text => text == "on-demand",
+            }
         })
     }
 
@@ -23,11 +26,12 @@ impl Environment {
     ///
     /// # Errors
     /// The value is neither a boolean nor an address.
-    pub fn schema_registry(&self) -> Result<Option<(String, u16)>, ConfigError> {
-        if let Ok(is_on) = self.flag(SCHEMA_REGISTRY) {
+    pub fn schema_registry(&self, environment: &Environment) -> Result<Option<(String, u16)>, ConfigError> {
+        let text = environment.option_or_text(self.schema_registry.as_deref(), SCHEMA_REGISTRY)?;
+        let Some(text) = text.map(str::trim) else { return Ok(None) };
+        if let Some(is_on) = boolean(text) {
             return Ok(is_on.then(|| (DEFAULT.0.to_owned(), DEFAULT.1)));
         }
-        let text = self.text(SCHEMA_REGISTRY)?.unwrap_or_default().trim();
         let address = parse_host_port(text).ok().filter(|_| !text.contains('/'));
         address.map(Some).ok_or_else(|| {
             ConfigError(format!("--schema-registry ({SCHEMA_REGISTRY}): invalid value {text:?}: expected HOST:PORT, true or false"))
@@ -37,14 +41,15 @@ impl Environment {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Invocation;
+    use super::super::CommandLine;
     use super::*;
 
     fn address(arguments: &[&str], variable: Option<&str>) -> Result<Option<String>, String> {
         let arguments: Vec<_> = ["klamm"].iter().chain(arguments).map(Into::into).collect();
         let variables = variable.map(|value| (SCHEMA_REGISTRY.into(), value.into()));
-        let invocation = Invocation::parse(&arguments, variables).map_err(|error| error.to_string())?;
-        let address = invocation.environment.schema_registry().map_err(|error| error.to_string())?;
+        let line = CommandLine::parse(&arguments, variables).map_err(|error| error.to_string())?;
+        let address =
+            line.options.node.schema_registry(&line.environment).map_err(|error| error.to_string())?;
         Ok(address.map(|(host, port)| format!("{host} {port}")))
     }
 

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use super::{Invocation, Settings};
+use super::{CommandLine, Settings};
 use klamm_backup::{Member, RestoreSources};
 use klamm_client::failure::Failure;
 use klamm_command::{Output, Run, Subcommand};
@@ -43,8 +43,8 @@ impl Restore {
         if self.config.is_none() && self.overrides.is_empty() && !std::env::vars_os().any(configures) {
             return Ok(None);
         }
-        let invocation = Invocation::parse(&["klamm".into()], std::env::vars_os());
-        let Invocation { mut options, environment, .. } =
+        let invocation = CommandLine::parse(&["klamm".into()], std::env::vars_os());
+        let CommandLine { mut options, environment, .. } =
             invocation.map_err(|error| Failure::Failed(error.to_string()))?;
         (options.data_dir, options.config) = (self.data_dir.clone(), self.config.clone());
         options.overrides.clone_from(&self.overrides);

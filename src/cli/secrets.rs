@@ -8,8 +8,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 
-use super::Environment;
-use super::invocation::SECRETS_DIR;
+use super::{Environment, NodeOptions};
 use klamm_base::platform::{host_name, local_addresses};
 use klamm_base::process::{local_path, private};
 use klamm_base::types::SECRETS_DIRECTORY;
@@ -32,8 +31,8 @@ pub(super) struct Secrets {
 }
 
 /// Path of the secrets directory.
-pub(super) fn directory(environment: &Environment) -> Result<PathBuf, ConfigError> {
-    let directory = environment.path(SECRETS_DIR);
+pub(super) fn directory(options: &NodeOptions, environment: &Environment) -> Result<PathBuf, ConfigError> {
+    let directory = options.secrets_dir(environment);
     let directory = directory.or_else(|| Some(environment.data_home()?.join(SECRETS_DIRECTORY)));
     let directory = directory.ok_or_else(|| {
         ConfigError("no home directory for the CA and the node secret: set --secrets-dir".to_owned())
@@ -44,16 +43,17 @@ pub(super) fn directory(environment: &Environment) -> Result<PathBuf, ConfigErro
 
 impl Secrets {
     pub(super) fn new(
+        options: &NodeOptions,
         environment: &Environment,
         data_dir: Option<&Path>,
         may_create: bool,
     ) -> Result<Self, ConfigError> {
-        let mut directory = directory(environment)?;
+        let mut directory = directory(options, environment)?;
         let data_dir = data_dir.and_then(|path| std::path::absolute(path).ok());
         let data_dir = data_dir.filter(|data_dir| directory.starts_with(data_dir));
         // The home directory of a service is often its data directory, which may contain only this name when new.
         if let Some(data_dir) = &data_dir
-            && environment.path(SECRETS_DIR).is_none()
+            && options.secrets_dir(environment).is_none()
             && !directory.exists()
         {
             directory = data_dir.join(SECRETS_DIRECTORY);

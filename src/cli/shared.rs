@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Environment, Options, topics};
+use super::{Arguments, Environment, topics};
 use klamm_config::key::ConfigError;
 use klamm_config::{broker, file, providers, unused};
 
@@ -65,7 +65,7 @@ fn owner(name: &str, value: &str) -> Option<Owner> {
     )
 }
 
-impl Options {
+impl Arguments {
     /// Returns the environment without the application's variables, if it is shared. `file` has the keys of `--config`.
     pub(super) fn own_environment(
         &self,
@@ -130,8 +130,8 @@ mod tests {
         ("TOPICS", "[\"orders\"]"),
     ];
 
-    fn options(arguments: &[&str]) -> Options {
-        Options::try_parse_from(["klamm", "--ephemeral"].iter().chain(arguments)).unwrap()
+    fn options(arguments: &[&str]) -> Arguments {
+        Arguments::try_parse_from(["klamm", "--ephemeral"].iter().chain(arguments)).unwrap()
     }
 
     fn shared(variables: &[(&str, &str)]) -> Environment {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Environment;
-use super::invocation::{REMOTE, SECRETS_DIR, USERS_FILE};
+use super::node_options::{REMOTE, SECRETS_DIR, USERS_FILE};
 use klamm_config::broker::{self, BROKER_KEYS};
 use klamm_config::draft::Draft;
 use klamm_config::key::{ConfigError, ConfigKey};

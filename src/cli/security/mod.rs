@@ -6,11 +6,10 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use super::clients::ClientSettings;
-use super::invocation::USERS_FILE;
 use super::protocols::{self, Protocols, Raised, listener_key};
 use super::secrets::Secrets;
 use super::users::{self, User};
-use super::{Environment, Options, logins};
+use super::{Arguments, Environment, NodeOptions, logins};
 use crate::net::http;
 use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
@@ -38,15 +37,16 @@ struct Node<'a> {
     config: BrokerConfig,
     listeners: Vec<Listener>,
     controllers: Controllers,
+    options: &'a NodeOptions,
     environment: &'a Environment,
     /// `None` for a temporary one.
     data_dir: Option<&'a Path>,
 }
 
-impl Options {
+impl Arguments {
     /// Reads `--user` and `--users-file`. Of several entries with one name, the last counts, and `--user` comes last.
     pub(super) fn users(&self, environment: &Environment) -> Result<Vec<User>, ConfigError> {
-        let file = environment.path(USERS_FILE).map(|path| users::from_file(&path)).transpose()?;
+        let file = self.node.users_file(environment).map(|path| users::from_file(&path)).transpose()?;
         let mut all = file.unwrap_or_default();
         for user in users::from_option(&self.users)? {
             match all.iter_mut().find(|other| other.name == user.name) {
@@ -59,7 +59,7 @@ impl Options {
 
     /// True with `--user` or `--users-file`.
     pub(super) fn has_users(&self, environment: &Environment) -> bool {
-        !self.users.is_empty() || environment.path(USERS_FILE).is_some()
+        !self.users.is_empty() || self.node.users_file(environment).is_some()
     }
 
     /// Reads `--allow`.
@@ -99,15 +99,21 @@ impl Options {
     ) -> Result<Secured, ConfigError> {
         raised.keep_client_auth(values);
         let (protocols, data_dir) = (&raised.protocols, Some(data_dir).filter(|_| !self.ephemeral));
-        if self.command.is_some() || protocols.is_empty() && self.allow.is_empty() {
+        if !self.is_for_broker() || protocols.is_empty() && self.allow.is_empty() {
             return Ok(Secured::default());
         }
         let mut secured =
             Secured { users: self.users(environment)?, acls: self.grants()?, ..Secured::default() };
         let config = BrokerConfig::from_static(values.clone())?;
         let listeners = listener::listeners(&config)?;
-        let node =
-            Node { controllers: config.controllers(&listeners), config, listeners, environment, data_dir };
+        let node = Node {
+            controllers: config.controllers(&listeners),
+            config,
+            listeners,
+            options: &self.node,
+            environment,
+            data_dir,
+        };
         if !secured.acls.is_empty() {
             secured.warnings.extend(node.enforce_acls(values, &secured.acls)?);
         }
@@ -144,7 +150,12 @@ impl Node<'_> {
             |host: &&str| *host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         let is_first =
             self.config.quorum_voters().iter().map(|voter| voter.id).min() == Some(self.config.node_id);
-        Secrets::new(self.environment, self.data_dir, is_first || self.other_hosts().iter().all(is_local))
+        Secrets::new(
+            self.options,
+            self.environment,
+            self.data_dir,
+            is_first || self.other_hosts().iter().all(is_local),
+        )
     }
 
     fn authenticates(&self, name: &str, protocol: SecurityProtocol) -> Result<bool, ConfigError> {

@@ -5,7 +5,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use tempfile::TempDir;
 
 use super::*;
-use crate::cli::{Invocation, Settings};
+use crate::cli::node_options::USERS_FILE;
+use crate::cli::{CommandLine, Settings};
 use klamm_config::describe;
 use klamm_security::principal::NODE_USER;
 use klamm_security::sasl::Mechanism;
@@ -16,13 +17,13 @@ const BOTH: &str = "--tls --user alice:secret";
 struct Home(TempDir);
 
 /// Parses a command line in which `_` after `--allow` stands for a space.
-fn invocation(line: &str, variables: &[(&str, &str)]) -> Result<Invocation, String> {
+fn invocation(line: &str, variables: &[(&str, &str)]) -> Result<CommandLine, String> {
     let word =
         |word: &str| if word.starts_with("--allow=") { word.replace('_', " ") } else { word.to_owned() };
     let arguments: Vec<OsString> =
         ["klamm"].into_iter().chain(line.split_whitespace()).map(|one| word(one).into()).collect();
     let variables = variables.iter().map(|(name, value)| (name.into(), value.into()));
-    Invocation::parse(&arguments, variables).map_err(|error| error.to_string())
+    CommandLine::parse(&arguments, variables).map_err(|error| error.to_string())
 }
 
 impl Home {
@@ -45,7 +46,7 @@ impl Home {
         variables: &[(&str, &str)],
     ) -> Result<Settings, String> {
         let home = [("XDG_DATA_HOME", self.0.path().to_str().unwrap())];
-        let Invocation { mut options, environment, .. } = invocation(line, &[&home, variables].concat())?;
+        let CommandLine { mut options, environment, .. } = invocation(line, &[&home, variables].concat())?;
         options.overrides.extend(keys.iter().map(|key| (*key).to_owned()));
         options.settings(&environment).map_err(|error| error.0)
     }
@@ -223,9 +224,9 @@ fn settings_that_the_options_do_not_apply_are_named() {
     let option = format!("-Djavax.net.ssl.trustStore={}", home.0.path().display());
     let warnings = home.settings_with("--tls", &[], &[("KAFKA_OPTS", &option)]).unwrap().warnings.concat();
     assert!(warnings.contains("trustStore has no effect on listeners"), "{warnings}");
-    let Invocation { options, environment, .. } = invocation("", &[("KLAMM_USER", "a:b")]).unwrap();
+    let CommandLine { options, environment, .. } = invocation("", &[("KLAMM_USER", "a:b")]).unwrap();
     assert!(options.with_environment(&environment).unwrap_err().0.ends_with("use KLAMM_USERS"));
-    let Invocation { options, environment, .. } =
+    let CommandLine { options, environment, .. } =
         invocation("", &[("KLAMM_HTTP_TRUST_LOOPBACK", "false")]).unwrap();
     assert!(options.with_environment(&environment).unwrap_err().0.contains("klamm.http.trust.loopback"));
 }
@@ -235,7 +236,7 @@ fn secrets_leave_a_new_data_directory_usable() {
     let home = Home::new();
     let path = home.0.path().to_str().unwrap();
     let settings = |line: &str| {
-        let Invocation { options, environment, .. } =
+        let CommandLine { options, environment, .. } =
             invocation(&format!("{BOTH} --data-dir {path} {line}"), &[("HOME", path)]).unwrap();
         options.settings(&environment)
     };
@@ -301,7 +302,7 @@ fn nodes_share_a_private_random_secret() {
 
 #[test]
 fn a_single_node_needs_no_home_directory() {
-    let Invocation { options, environment, .. } = invocation("--data-dir /d --user a:b", &[]).unwrap();
+    let CommandLine { options, environment, .. } = invocation("--data-dir /d --user a:b", &[]).unwrap();
     let warnings = options.settings(&environment).unwrap().warnings.concat();
     assert!(warnings.contains("other nodes cannot connect to this one"), "{warnings}");
 }
@@ -336,9 +337,9 @@ fn clients_get_an_address_of_the_certificate() {
 #[test]
 fn options_before_and_after_cluster_add_up() {
     let line = "--user a:b --allow=a:_all cluster --tls --user c:d --allow=c:_all --users-file /u";
-    let Invocation { options, environment, .. } = invocation(line, &[(USERS_FILE, "/other")]).unwrap();
+    let CommandLine { options, environment, .. } = invocation(line, &[(USERS_FILE, "/other")]).unwrap();
     assert!(options.tls && options.users == ["a:b", "c:d"] && options.allow == ["a: all", "c: all"]);
-    assert_eq!(environment.path(USERS_FILE), Some("/u".into()));
+    assert_eq!(options.node.users_file(&environment), Some("/u".into()));
     let options = invocation("--override a=1 --topic t cluster --override b=2", &[]).unwrap().options;
     assert!(options.overrides == ["a=1", "b=2"] && options.topics == ["t"], "{options:?}");
     assert!(invocation("--users-file /a cluster --users-file /b", &[]).is_err());
