@@ -3,9 +3,11 @@
 pub mod clock;
 pub mod error;
 pub mod log;
+pub mod meta_properties;
 pub mod metrics;
 pub mod platform;
 pub mod process;
 #[cfg(any(test, feature = "test-util"))]
 pub mod testing;
+pub mod text;
 pub mod types;

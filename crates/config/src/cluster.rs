@@ -1,14 +1,12 @@
 //! Roles, voters and controllers, derived from the keys of a cluster (Kafka's `KRaftConfigs`, `QuorumConfig`, and
 //! their checks in `KafkaConfig.validateValues`).
 
-use std::fmt;
-
-use uuid::Uuid;
-
 use super::broker::BrokerConfig;
 use super::key::{ConfigError, Value};
 use super::listener::{self, Listener};
-use klamm_base::types::{kafka_id, parse_kafka_id};
+use klamm_base::types::address::{self, voter};
+pub use klamm_base::types::address::{InitialController, VoterAddress};
+use klamm_base::types::kafka_id;
 
 /// Class that selects replicas in the consumer's rack.
 const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
@@ -20,47 +18,12 @@ pub struct Roles {
     pub controller: bool,
 }
 
-/// Entry of `controller.quorum.voters`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct VoterAddress {
-    pub id: i32,
-    pub host: String,
-    pub port: u16,
-}
-
-/// Initial controller of a new cluster (Kafka's `DynamicVoter`).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct InitialController {
-    pub address: VoterAddress,
-    /// Id of its data directory.
-    pub directory_id: Uuid,
-}
-
-impl fmt::Display for InitialController {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let VoterAddress { id, host, port } = &self.address;
-        write!(f, "{id}@{}:{}", listener::host_port(host, *port), kafka_id(self.directory_id))
-    }
-}
-
-/// Reads `id@host:port:directory,…`, as `--initial-controllers` and formatted directories have it.
+/// Reads `--initial-controllers`.
 ///
 /// # Errors
-/// The text of an entry that is invalid, and the expected format.
+/// As [`address::initial_controllers`].
 pub fn initial_controllers(text: &str) -> Result<Vec<InitialController>, ConfigError> {
-    let mut found: Vec<InitialController> = Vec::new();
-    for item in text.split(',').map(str::trim).filter(|item| !item.is_empty()) {
-        let problem =
-            || ConfigError(format!("invalid controller {item}: expected ID@HOST:PORT:DIRECTORY_ID"));
-        let (address, directory_id) = item.rsplit_once(':').ok_or_else(problem)?;
-        let directory_id = parse_kafka_id(directory_id).ok_or_else(problem)?;
-        let address = voter(address).map_err(|_| problem())?;
-        if found.iter().any(|other| other.address.id == address.id) {
-            return Err(ConfigError(format!("duplicate controller {}", address.id)));
-        }
-        found.push(InitialController { address, directory_id });
-    }
-    Ok(found)
+    address::initial_controllers(text).map_err(ConfigError)
 }
 
 /// Controllers of a node whose metadata log does not contain them yet.
@@ -120,18 +83,6 @@ impl Listener {
 fn list(value: &Value) -> &[String] {
     let Value::List(items) = value else { return &[] };
     items
-}
-
-/// Reads `id@host:port`.
-fn voter(item: &str) -> Result<VoterAddress, String> {
-    let form = "Each entry should be in the form `{id}@{host}:{port}`.";
-    let (id, address) = item.split_once('@').ok_or_else(|| form.to_owned())?;
-    let id = id.trim().parse::<i32>().ok().filter(|id| *id >= 0);
-    let id = id.ok_or_else(|| format!("invalid voter id in {item}. {form}"))?;
-    match listener::parse_host_port(address) {
-        Ok((host, port)) if !host.is_empty() && port > 0 => Ok(VoterAddress { id, host, port }),
-        Ok(_) | Err(_) => Err(format!("invalid address in {item}. {form}")),
-    }
 }
 
 pub(crate) fn check_voters(value: &Value) -> Result<(), String> {

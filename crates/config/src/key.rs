@@ -132,7 +132,7 @@ impl fmt::Display for Value {
             Self::Null => f.write_str("null"),
             Self::Boolean(value) => write!(f, "{value}"),
             Self::Integer(value) => write!(f, "{value}"),
-            Self::Double(value) => f.write_str(klamm_schema::json::java_double(*value).trim_matches('"')),
+            Self::Double(value) => f.write_str(klamm_base::text::java_double(*value).trim_matches('"')),
             Self::Text(value) => f.write_str(value),
             Self::List(items) => f.write_str(&items.join(",")),
         }

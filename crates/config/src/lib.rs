@@ -12,7 +12,6 @@
 //! - [`security`]: TLS, SASL and access control;
 //! - [`draft`]: keys from other sources: variables of `images`, and system properties ([`java_options`]) about
 //!   security ([`java_security`]); [`unused`]: security keys without effect; [`spelling`]: misspelt keys;
-//! - [`meta_properties`]: identity of a data directory;
 //! - [`overrides`]: syntax of `KLAMM_OVERRIDE`;
 //! - [`providers`]: values that are read from other sources;
 //! - `reference`: tables of the manual.
@@ -32,8 +31,8 @@ mod images;
 pub mod java_options;
 pub mod java_security;
 pub mod key;
+pub mod key_warnings;
 pub mod listener;
-pub mod meta_properties;
 pub mod oauth;
 pub mod overrides;
 pub mod properties;
@@ -43,6 +42,7 @@ pub mod reference;
 pub mod remote;
 pub mod schemas;
 pub mod security;
+pub mod seed_topic;
 pub mod spelling;
 pub mod topic;
 pub mod unsupported;
@@ -51,6 +51,7 @@ pub mod unused;
 pub use broker::BrokerConfig;
 pub use group::{ClientMetricsConfig, GroupConfig};
 pub use key::ConfigError;
+pub use klamm_base::meta_properties;
 pub use topic::TopicConfig;
 
 /// Values that are set, by source. If a key has several, the later field takes precedence.

@@ -6,6 +6,8 @@ use std::fmt;
 
 use super::broker::BrokerConfig;
 use super::key::ConfigError;
+use klamm_base::types::address;
+pub use klamm_base::types::address::host_port;
 
 /// Security protocol of a listener (`org.apache.kafka.common.security.auth.SecurityProtocol`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,11 +107,6 @@ pub struct Listener {
     pub advertised: Option<(String, u16)>,
 }
 
-/// Formats an address, with brackets around an IPv6 address.
-pub fn host_port(host: &str, port: u16) -> String {
-    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
-}
-
 impl fmt::Display for Listener {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}://{}", self.name, host_port(&self.host, self.port))
@@ -129,12 +126,7 @@ struct Endpoint {
 /// # Errors
 /// The text is no address.
 pub fn parse_host_port(text: &str) -> Result<(String, u16), ConfigError> {
-    let problem = || ConfigError(format!("invalid address \"{text}\": expected HOST:PORT"));
-    let (host, port) = text.trim().rsplit_once(':').ok_or_else(problem)?;
-    let port = port.parse::<u16>().map_err(|_| problem())?;
-    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    let plain = |letter: char| letter.is_ascii_alphanumeric() || "-._:%".contains(letter);
-    if bare.chars().all(plain) { Ok((bare.to_owned(), port)) } else { Err(problem()) }
+    address::parse_host_port(text).map_err(ConfigError)
 }
 
 fn endpoints(key: &str, items: &[String]) -> Result<Vec<Endpoint>, ConfigError> {

@@ -1,19 +1,11 @@
 //! Suggestions for misspelt keys.
 
-/// Returns the letters and digits of a name in lower case.
-pub(crate) fn letters(name: &str) -> String {
-    name.chars().filter(char::is_ascii_alphanumeric).map(|letter| letter.to_ascii_lowercase()).collect()
-}
+use klamm_base::text::Spelling;
+pub(crate) use klamm_base::text::letters;
 
 /// Returns the known key that differs least from `name`: in case, separators and one letter, or two in a long name.
 pub fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let name = letters(name);
-    let edits_max = if name.len() < 12 { 1 } else { 2 };
-    let candidates = known.into_iter().filter_map(|key| {
-        let other = letters(key);
-        (other.len().abs_diff(name.len()) <= edits_max).then(|| (strsim::levenshtein(&name, &other), key))
-    });
-    candidates.filter(|(edits, _)| *edits <= edits_max).min_by_key(|(edits, _)| *edits).map(|(_, key)| key)
+    Spelling::Key.closest(name, known, if letters(name).len() < 12 { 1 } else { 2 })
 }
 
 #[cfg(test)]

@@ -174,14 +174,7 @@ async fn partitions(cluster: &Cluster, topic: &str) -> Result<Vec<i32>, Error> {
 }
 
 pub(crate) fn unknown_topic<'a>(topic: &str, known: impl Iterator<Item = &'a str>) -> String {
-    let lower = topic.to_ascii_lowercase();
-    let edits_max = (topic.len() / 4).clamp(1, 3);
-    let similar = known.filter(|name| name.len().abs_diff(topic.len()) <= edits_max);
-    // Case only breaks a tie.
-    let edits = |name: &str| {
-        (strsim::osa_distance(&lower, &name.to_ascii_lowercase()), strsim::osa_distance(topic, name))
-    };
-    match similar.min_by_key(|name| edits(name)).filter(|name| edits(name).0 <= edits_max) {
+    match klamm_base::text::closest(topic, known, (topic.len() / 4).clamp(1, 3)) {
         Some(name) => format!("topic {topic} does not exist: did you mean \"{name}\"?"),
         None => format!("topic {topic} does not exist: check the list of topics"),
     }

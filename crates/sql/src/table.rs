@@ -9,6 +9,7 @@ use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 
 use crate::engine::Sink;
+use klamm_base::text::counted;
 use klamm_base::types::{Offset, TimestampMs, datetime};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -127,10 +128,6 @@ impl Serialize for Cell {
             Self::Blob(bytes) => serializer.collect_map([("hex", hex(bytes))]),
         }
     }
-}
-
-fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 impl Input {

@@ -152,7 +152,7 @@ mod tests {
     use crate::Durability;
     use crate::batch::Batch;
     use crate::rocks::Rocks;
-    use klamm_config::meta_properties::store_path;
+    use klamm_base::meta_properties::store_path;
 
     fn records(file: &BlobFile, store: &Path) -> io::Result<Vec<Record>> {
         let (mut records, mut all) = (file.records(store)?, Vec::new());

@@ -6,8 +6,8 @@ use super::commits::{Acknowledged, CommitFile};
 use super::{Purpose, Store};
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::unusable;
+use klamm_base::meta_properties::{FILE, store_path};
 use klamm_base::process::private;
-use klamm_config::meta_properties::{FILE, store_path};
 
 /// Directory for checkpoints in a data directory. Hard links need the same file system.
 pub const CHECKPOINTS_DIRECTORY: &str = "checkpoints";

@@ -18,8 +18,8 @@ use super::rocks::Rocks;
 use super::{Durability, Key, KeyPrefix, Memory, Usage, directory, legacy};
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::unusable;
+use klamm_base::meta_properties::MetaProperties;
 use klamm_base::types::{Offset, PartitionId};
-use klamm_config::meta_properties::MetaProperties;
 
 /// How long open readers may delay closing the database before new ones are refused.
 const READER_TIMEOUT: Duration = Duration::from_secs(2);

@@ -13,11 +13,11 @@ use tempfile::NamedTempFile;
 use super::legacy;
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::unusable;
-use klamm_base::process::private;
-use klamm_base::types::{SECRETS_DIRECTORY, kafka_id, random_kafka_id};
-use klamm_config::meta_properties::{
+use klamm_base::meta_properties::{
     FILE, FORMAT, MetaProperties, RESTORE, StoreOptions, parse, read_file, read_properties, store_path, value,
 };
+use klamm_base::process::private;
+use klamm_base::types::{SECRETS_DIRECTORY, kafka_id, random_kafka_id};
 
 /// Length of the random suffix that the file has while it is being written.
 const LEFTOVER_LETTERS: usize = 6;

@@ -86,9 +86,9 @@ pub use group_commit::GroupCommit;
 pub use key::{Key, KeyPrefix};
 use klamm_base::error::StorageError;
 use klamm_base::error::explain;
+pub use klamm_base::meta_properties::MetaProperties;
+use klamm_base::meta_properties::StoreOptions;
 use klamm_base::types::{Offset, PartitionId};
-pub use klamm_config::meta_properties::MetaProperties;
-use klamm_config::meta_properties::StoreOptions;
 pub use memory::Memory;
 pub use ops::Ops;
 pub use pause::WritePause;
@@ -161,7 +161,7 @@ impl Store {
     /// # Errors
     /// When the files cannot be read or are invalid.
     pub fn owner(directory: &Path) -> Result<Option<MetaProperties>, StorageError> {
-        klamm_config::meta_properties::owner(directory)
+        klamm_base::meta_properties::owner(directory)
     }
 
     /// Formats an empty or missing directory before it is opened for the first time.
@@ -265,7 +265,7 @@ impl Store {
             has_lost_synced_writes,
         };
         let store = Self { shared: Arc::new(shared) };
-        store.check_properties()?;
+        store.check_or_store_properties()?;
         Ok(store)
     }
 
@@ -293,8 +293,8 @@ impl Store {
         start("klamm-indexer", indexer::run)
     }
 
-    /// Compares `meta.properties` with the copy in the store.
-    fn check_properties(&self) -> Result<(), StorageError> {
+    /// Compares `meta.properties` with the copy in the store, or writes that copy if there is none.
+    fn check_or_store_properties(&self) -> Result<(), StorageError> {
         let properties = &self.shared.properties;
         match self.get(&Key::MetaProperties)? {
             Some(stored) if properties.is_text(&stored) => Ok(()),

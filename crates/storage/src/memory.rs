@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rocksdb::{DB, Env, Options};
 
-use klamm_config::meta_properties::store_path;
+use klamm_base::meta_properties::store_path;
 
 /// Delay between attempts to remove a store that may still be in use, and the number of attempts.
 const REMOVE_AGAIN: Duration = Duration::from_millis(10);

@@ -13,8 +13,8 @@ use super::rocks::blob_files;
 use super::{Memory, blob_file, internal_key, options, quarantine};
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::{file_error, unusable};
+use klamm_base::meta_properties::{RESTORE, store_path};
 use klamm_base::process::output;
-use klamm_config::meta_properties::{RESTORE, store_path};
 
 /// Database that is ready for writes.
 pub(crate) struct Opened {

@@ -5,8 +5,8 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use klamm_base::meta_properties::store_path;
 use klamm_base::process::private;
-use klamm_config::meta_properties::store_path;
 
 pub fn path(directory: &Path) -> PathBuf {
     directory.join("quarantine")

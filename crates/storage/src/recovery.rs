@@ -28,8 +28,8 @@ use super::writer::Writer;
 use super::{Durability, options};
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::{background_error, errno, errno_in};
+use klamm_base::meta_properties::store_path;
 use klamm_base::platform::{self, Errno};
-use klamm_config::meta_properties::store_path;
 
 /// Interval between recovery attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);

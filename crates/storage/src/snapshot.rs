@@ -17,8 +17,8 @@ use super::rocks::Rocks;
 use super::{CHECKPOINTS_DIRECTORY, Durability, Memory, Store, TRUNCATED_DIRECTORY, quarantine};
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::unusable;
+use klamm_base::meta_properties::{MetaProperties, store_path};
 use klamm_base::types::SECRETS_DIRECTORY;
-use klamm_config::meta_properties::{MetaProperties, store_path};
 
 /// Size of the batches in which entries are copied.
 const BATCH_BYTES: usize = 1 << 20;
@@ -57,7 +57,7 @@ impl Store {
             None => {
                 let memory = Memory::new(u64::MAX).map_err(StorageError::Write)?;
                 let snapshot = Snapshot::new(properties, directory, memory);
-                let mut copy = Copy::to(snapshot.rocks()?, bytes_max);
+                let mut copy = Copy::to(snapshot.open_and_clear_identity()?, bytes_max);
                 rocks.each(|key, value| copy.put(key, value))?;
                 copy.end()?;
                 snapshot
@@ -80,10 +80,10 @@ impl Snapshot {
     /// # Errors
     /// When they cannot be read.
     pub fn prepare(&self) -> Result<(), StorageError> {
-        self.rocks().map(drop)
+        self.open_and_clear_identity().map(drop)
     }
 
-    fn rocks(&self) -> Result<Arc<Rocks>, StorageError> {
+    fn open_and_clear_identity(&self) -> Result<Arc<Rocks>, StorageError> {
         let mut opened = self.rocks.lock();
         if let Some(rocks) = &*opened {
             return Ok(Arc::clone(rocks));
@@ -116,7 +116,7 @@ impl Snapshot {
                 fs::create_dir_all(file.parent().unwrap_or(directory)).and_then(|()| fs::write(&file, bytes));
             written.map_err(|error| unusable(&file, &error))?;
         }
-        self.rocks()?.checkpoint(&store_path(directory))?;
+        self.open_and_clear_identity()?.checkpoint(&store_path(directory))?;
         Ok(self.memory.share(bytes_max))
     }
 
@@ -135,7 +135,8 @@ impl Snapshot {
             put(name.as_os_str().as_encoded_bytes()).and_then(|()| put(bytes)).map_err(failed)?;
         }
         put(&[]).map_err(failed)?;
-        self.rocks()?.each(|key, value| put(key).and_then(|()| put(value)).map_err(failed))?;
+        self.open_and_clear_identity()?
+            .each(|key, value| put(key).and_then(|()| put(value)).map_err(failed))?;
         writer.write_all(&END.to_le_bytes()).map_err(failed)
     }
 
@@ -146,10 +147,10 @@ impl Snapshot {
     pub fn read_from(reader: &mut impl Read, directory: &Path, bytes_max: u64) -> Result<Self, StorageError> {
         let properties = read(reader, KEY_BYTES_MAX)?.ok_or_else(|| damaged("it is empty"))?;
         let properties =
-            klamm_config::meta_properties::parse(directory, &String::from_utf8_lossy(&properties))?;
+            klamm_base::meta_properties::parse(directory, &String::from_utf8_lossy(&properties))?;
         let memory = Memory::new(u64::MAX).map_err(StorageError::Write)?;
         let mut snapshot = Self::new(properties, directory, memory);
-        let mut copy = Copy::to(snapshot.rocks()?, bytes_max);
+        let mut copy = Copy::to(snapshot.open_and_clear_identity()?, bytes_max);
         loop {
             let name = read(reader, KEY_BYTES_MAX)?.ok_or_else(|| damaged("the store is missing"))?;
             if name.is_empty() {
@@ -275,7 +276,7 @@ impl Copy {
 mod tests {
     use super::*;
     use crate::Ops;
-    use klamm_config::meta_properties::StoreOptions;
+    use klamm_base::meta_properties::StoreOptions;
 
     const BYTES_MAX: u64 = 1 << 20;
 

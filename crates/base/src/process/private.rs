@@ -25,12 +25,17 @@ pub fn create_file(path: &Path) -> io::Result<File> {
 
 /// Replaces a file by a private one, atomically and durably. Callers must not write one path concurrently.
 pub fn replace_file(path: &Path, contents: &[u8]) -> io::Result<()> {
+    replace_file_with_mode(path, contents, FILE_MODE)
+}
+
+/// Like [`replace_file`], for a file that others may need to read, such as a certificate.
+pub fn replace_file_with_mode(path: &Path, contents: &[u8], mode: u32) -> io::Result<()> {
     let beside = path.with_extension("new");
     match fs::remove_file(&beside) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let mut file = create_file(&beside)?;
+    let mut file = platform::file_options(mode).write(true).create_new(true).open(&beside)?;
     file.write_all(contents)?;
     file.sync_all()?;
     fs::rename(beside, path)?;

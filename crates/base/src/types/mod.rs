@@ -1,5 +1,6 @@
 //! Types shared by all modules: ids, offsets and names of Kafka's topics.
 
+pub mod address;
 pub mod datetime;
 
 use std::fmt;

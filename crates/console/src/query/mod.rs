@@ -10,16 +10,16 @@ const NAME_BYTES_MAX: usize = 249;
 
 /// The name that is most likely meant by a misspelled one. Names that differ only in digits are a series, not a typo.
 pub(crate) fn similar<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let (wanted, edits_max) = (name.to_lowercase(), if name.len() < 6 { 1 } else { 2 });
+    let edits_max = if name.len() < 6 { 1 } else { 2 };
     let is_series = |other: &str| {
         let is_kept = |character: &char| !character.is_ascii_digit();
         name.chars().filter(is_kept).eq(other.chars().filter(is_kept))
     };
-    let candidates = known.into_iter().filter(|other| {
-        name.len() <= NAME_BYTES_MAX && other.len().abs_diff(name.len()) <= edits_max && !is_series(other)
-    });
-    let distances = candidates.map(|other| (strsim::osa_distance(&wanted, &other.to_lowercase()), other));
-    distances.filter(|(edits, _)| *edits <= edits_max).min().map(|(_, other)| other)
+    let mut candidates: Vec<_> =
+        known.into_iter().filter(|other| name.len() <= NAME_BYTES_MAX && !is_series(other)).collect();
+    // The suggestion must not depend on the order of a response.
+    candidates.sort_unstable();
+    klamm_base::text::closest(name, candidates, edits_max)
 }
 
 #[cfg(test)]

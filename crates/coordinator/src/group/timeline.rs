@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::any_group::Group;
 use super::core::GroupCore;
+use klamm_base::text::counted;
 use klamm_base::types::TimestampMs;
 
 /// Number of steps that are kept of one group.
@@ -68,10 +69,6 @@ fn duration(ms: i32) -> String {
     if ms % 1_000 == 0 { format!("{} s", ms / 1_000) } else { format!("{ms} ms") }
 }
 
-pub(super) fn counted(number: usize, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
-}
-
 pub(super) fn session_timeout(timeout_ms: i32) -> String {
     format!("no heartbeat within the session timeout of {}", duration(timeout_ms))
 }
@@ -97,7 +94,7 @@ pub(super) fn leave_reason(reason: Option<&str>, poll_interval_ms: i32) -> Strin
 
 /// Describes an assignment, given the number of partitions or tasks of each member.
 pub(super) fn assignment(round: &str, number: i32, unit: &str, sizes: &[usize]) -> String {
-    let (all, members) = (counted(sizes.iter().sum(), unit), counted(sizes.len(), "member"));
+    let (all, members) = (counted(sizes.iter().sum::<usize>(), unit), counted(sizes.len(), "member"));
     match sizes.iter().filter(|size| **size == 0).count() {
         0 => format!("{round} {number}: {all} for {members}"),
         idle => format!("{round} {number}: {all} for {members}, {idle} of them idle"),

@@ -10,7 +10,8 @@ mod write;
 
 use std::cmp::Ordering;
 
-pub use number::{Number, java_double, java_float};
+pub use klamm_base::text::{java_double, java_float};
+pub use number::Number;
 pub use read::JsonError;
 pub use write::write_string;
 

@@ -1,8 +1,7 @@
 //! Numbers as written, and as Java prints them.
 
-use std::fmt::LowerExp;
-
 use super::Dialect;
+use klamm_base::text::java_double;
 
 /// Characters of one number, as in Jackson.
 pub(super) const NUMBER_LENGTH: usize = 1_000;
@@ -61,39 +60,6 @@ impl From<&bigdecimal::BigDecimal> for Number {
 impl From<f64> for Number {
     fn from(value: f64) -> Self {
         Self(java_double(value).trim_matches('"').into())
-    }
-}
-
-/// A double as Jackson writes it on Java 19 or later: `1.0`, `1.0E7`, and with quotes `"NaN"` and `"Infinity"`.
-pub fn java_double(value: f64) -> String {
-    java_binary(value)
-}
-
-/// Like [`java_double`], with the digits that identify a float.
-pub fn java_float(value: f32) -> String {
-    java_binary(value)
-}
-
-fn java_binary(value: impl LowerExp) -> String {
-    let mut text = format!("{value:e}");
-    if !text.contains('.') {
-        // Java prints at least two digits, and the nearest ones: `4.9E-324`, not `5.0E-324`.
-        text = format!("{value:.1e}");
-    }
-    let Some((mantissa, exponent)) = text.split_once('e') else {
-        return format!("\"{}\"", text.replace("inf", "Infinity"));
-    };
-    let (sign, mantissa) = mantissa.split_at(usize::from(mantissa.starts_with('-')));
-    let digits = mantissa.replace('.', "");
-    let digits = digits.trim_end_matches('0');
-    match exponent.parse::<isize>() {
-        Ok(exponent @ 0..7) => {
-            let whole = exponent.unsigned_abs() + 1;
-            let padded = format!("{digits:0<width$}", width = whole + 1);
-            format!("{sign}{}.{}", &padded[..whole], &padded[whole..])
-        }
-        Ok(exponent @ -3..0) => format!("{sign}0.{}{digits}", "0".repeat(exponent.unsigned_abs() - 1)),
-        _ => format!("{sign}{mantissa}E{exponent}"),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Certificates for development: a CA that is created once, and server certificates that it signs.
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use rcgen::{
@@ -11,7 +11,7 @@ use rcgen::{
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use klamm_base::platform;
+use klamm_base::process::private;
 
 /// Years for which the certificates are valid.
 const YEARS: i32 = 10;
@@ -43,7 +43,7 @@ impl DevelopmentCertificates {
         let ServerCertificate { key, chain } = Self::issue(directory, names, year)?;
         let paths = Self { authority: Self::authority_in(directory), server: directory.join("server.pem") };
         let _lock = lock(directory)?;
-        write(&paths.server, &format!("{key}{chain}"), 0o600)?;
+        private::replace_file(&paths.server, format!("{key}{chain}").as_bytes())?;
         Ok(paths)
     }
 
@@ -60,15 +60,14 @@ impl DevelopmentCertificates {
             return Ok(());
         }
         fs::create_dir_all(directory)?;
-        let lock = lock(directory)?;
+        let _lock = lock(directory)?;
         if certificate_path.exists() {
             return Ok(());
         }
         let key = new_key()?;
         let certificate = authority(year).self_signed(&key).map_err(io::Error::other)?;
-        write(&directory.join(CA_KEY), &key.serialize_pem(), 0o600)?;
-        lock.sync_all()?;
-        write(&certificate_path, &certificate.pem(), 0o644)
+        private::replace_file(&directory.join(CA_KEY), key.serialize_pem().as_bytes())?;
+        private::replace_file_with_mode(&certificate_path, certificate.pem().as_bytes(), 0o644)
     }
 
     /// Issues a server certificate with the CA of the directory. Writes nothing.
@@ -131,19 +130,6 @@ fn server(names: &[String], year: i32) -> Result<CertificateParams, rcgen::Error
 fn valid_from(params: &mut CertificateParams, year: i32) {
     params.not_before = rcgen::date_time_ymd(year - 1, 1, 1);
     params.not_after = rcgen::date_time_ymd(year + YEARS, 1, 1);
-}
-
-/// Replaces a file atomically. The caller holds the lock of its directory.
-fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
-    let beside = path.with_extension("new");
-    match fs::remove_file(&beside) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut file = platform::file_options(mode).write(true).create_new(true).open(&beside)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(beside, path)
 }
 
 #[cfg(test)]

@@ -33,8 +33,8 @@ use super::rocks::Rocks;
 use super::{Durability, blob_file, internal_key, options};
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::unusable;
+use klamm_base::meta_properties::{MetaProperties, store_path};
 use klamm_base::platform::{boot_id, volume};
-use klamm_config::meta_properties::{MetaProperties, store_path};
 use manifest::Manifest;
 use wal::{End, Wal};
 

@@ -8,9 +8,9 @@ use rocksdb::Options;
 use super::log_file::LogReader;
 use super::*;
 use crate::Store;
+use klamm_base::meta_properties::StoreOptions;
 use klamm_base::testing;
 use klamm_base::types::PartitionId;
-use klamm_config::meta_properties::StoreOptions;
 
 const EXTENTS: u8 = 6;
 

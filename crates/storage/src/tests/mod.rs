@@ -564,7 +564,7 @@ fn a_formatted_directory_keeps_its_properties() {
     let directory = parent.path().join("new");
     assert_eq!(Store::owner(&directory).unwrap(), None);
     let text = "1@h:1:AAAAAAAAAAAAAAAAAAAAZQ";
-    let initial_controllers = Some(klamm_config::cluster::initial_controllers(text).unwrap());
+    let initial_controllers = Some(klamm_base::types::address::initial_controllers(text).unwrap());
     let features =
         Some(BTreeMap::from([("group.version".to_owned(), 0), ("metadata.version".to_owned(), 25)]));
     let users = vec!["1:4096:YQ==:YQ==:YQ==:YQ==".to_owned(), "2".to_owned()];

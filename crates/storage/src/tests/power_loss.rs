@@ -15,8 +15,8 @@ use rand::{Rng as _, SeedableRng as _};
 use crate::Durability;
 use crate::batch::Batch;
 use crate::rocks::Rocks;
+use klamm_base::meta_properties::store_path;
 use klamm_base::testing;
-use klamm_config::meta_properties::store_path;
 
 /// Number of simulated stores. Each loses power several times.
 const RUNS: u64 = 24;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_base::info;
+use klamm_base::text::counted;
 
 use super::group::{ClassicGroup, GroupState, InitialDelay, Member};
 use super::join::{JoinError, JoinToken, JoinedGroup};
@@ -347,7 +348,7 @@ impl ClassicUpdate<'_> {
         let held: Vec<_> =
             self.group.members.values().map(|m| (m.member_id.clone(), m.awaiting_join)).collect();
         self.group.start_generation(self.now_ms, Arc::clone(&protocol_name));
-        let (generation, members) = (self.group.generation_id, timeline::counted(held.len(), "member"));
+        let (generation, members) = (self.group.generation_id, counted(held.len(), "member"));
         let cause = format!("generation {generation} with {members} and the assignor {protocol_name}");
         self.note(None, timeline::GENERATION_STARTED, &cause);
         info!(

@@ -6,10 +6,10 @@ use std::{fs, io};
 
 use uuid::Uuid;
 
-use super::cluster::{InitialController, initial_controllers};
-use klamm_base::error::StorageError;
-use klamm_base::error::explain::unusable;
-use klamm_base::types::{NodeId, kafka_id, parse_kafka_id};
+use crate::error::StorageError;
+use crate::error::explain::unusable;
+use crate::types::address::{InitialController, initial_controllers};
+use crate::types::{NodeId, kafka_id, parse_kafka_id};
 
 /// Version of the store's layout. An older klamm cannot read a newer one. Version 2 wrote to blob files directly,
 /// bypassing the WAL. Version 3 has internal keys, which every writer has to maintain.

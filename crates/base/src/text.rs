@@ -1,0 +1,108 @@
+//! Text for users: counts, suggestions for misspelt names, and numbers as Java prints them.
+
+use std::fmt::{Display, LowerExp};
+
+/// Formats a count with a regular noun: `1 record`, `2 records`.
+pub fn counted<N: Display + PartialEq + From<u8>>(count: N, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == N::from(1) { "" } else { "s" })
+}
+
+/// Returns the letters and digits of a name in lower case.
+pub fn letters(name: &str) -> String {
+    name.chars().filter(char::is_ascii_alphanumeric).map(|letter| letter.to_ascii_lowercase()).collect()
+}
+
+/// Rules for counting the edits between two words.
+#[derive(Clone, Copy, Debug)]
+pub enum Spelling {
+    /// Two swapped letters are one edit, and case only breaks a tie.
+    Name,
+    /// Case and separators do not count. Two swapped letters are two edits: a key that resembles one about security is
+    /// refused, so a wider match would refuse configurations that work.
+    Key,
+}
+
+impl Spelling {
+    /// Returns the first of the known words with the fewest edits, unless it needs more than `edits_max`.
+    pub fn closest<'a>(
+        self,
+        word: &str,
+        known: impl IntoIterator<Item = &'a str>,
+        edits_max: usize,
+    ) -> Option<&'a str> {
+        let normalize = |word: &str| match self {
+            Self::Name => word.to_lowercase(),
+            Self::Key => letters(word),
+        };
+        let wanted = normalize(word);
+        let candidates = known.into_iter().filter_map(|candidate| {
+            let other = normalize(candidate);
+            // The comparison is quadratic, so the lengths are checked first.
+            let edits = (other.len().abs_diff(wanted.len()) <= edits_max).then(|| match self {
+                Self::Name => (strsim::osa_distance(&wanted, &other), strsim::osa_distance(word, candidate)),
+                Self::Key => (strsim::levenshtein(&wanted, &other), 0),
+            })?;
+            (edits.0 <= edits_max).then_some((edits, candidate))
+        });
+        candidates.min_by_key(|(edits, _)| *edits).map(|(_, candidate)| candidate)
+    }
+}
+
+/// Returns the name that a misspelt one most likely means, by the rules of [`Spelling::Name`].
+pub fn closest<'a>(
+    name: &str,
+    known: impl IntoIterator<Item = &'a str>,
+    edits_max: usize,
+) -> Option<&'a str> {
+    Spelling::Name.closest(name, known, edits_max)
+}
+
+/// A double as Jackson writes it on Java 19 or later: `1.0`, `1.0E7`, and with quotes `"NaN"` and `"Infinity"`.
+pub fn java_double(value: f64) -> String {
+    java_binary(value)
+}
+
+/// Like [`java_double`], with the digits that identify a float.
+pub fn java_float(value: f32) -> String {
+    java_binary(value)
+}
+
+fn java_binary(value: impl LowerExp) -> String {
+    let mut text = format!("{value:e}");
+    if !text.contains('.') {
+        // Java prints at least two digits, and the nearest ones: `4.9E-324`, not `5.0E-324`.
+        text = format!("{value:.1e}");
+    }
+    let Some((mantissa, exponent)) = text.split_once('e') else {
+        return format!("\"{}\"", text.replace("inf", "Infinity"));
+    };
+    let (sign, mantissa) = mantissa.split_at(usize::from(mantissa.starts_with('-')));
+    let digits = mantissa.replace('.', "");
+    let digits = digits.trim_end_matches('0');
+    match exponent.parse::<isize>() {
+        Ok(exponent @ 0..7) => {
+            let whole = exponent.unsigned_abs() + 1;
+            let padded = format!("{digits:0<width$}", width = whole + 1);
+            format!("{sign}{}.{}", &padded[..whole], &padded[whole..])
+        }
+        Ok(exponent @ -3..0) => format!("{sign}0.{}{digits}", "0".repeat(exponent.unsigned_abs() - 1)),
+        _ => format!("{sign}{mantissa}E{exponent}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_one_is_singular() {
+        assert_eq!([0, 1, 2].map(|count: i64| counted(count, "byte")), ["0 bytes", "1 byte", "2 bytes"]);
+    }
+
+    #[test]
+    fn a_swap_is_one_edit_in_a_name_and_two_in_a_key() {
+        assert_eq!(closest("odrers", ["ORDERS", "orders"], 1), Some("orders"));
+        assert_eq!(Spelling::Key.closest("NODE_DI", ["node.id"], 1), None);
+        assert_eq!(Spelling::Key.closest("NODE_DI", ["node.id"], 2), Some("node.id"));
+    }
+}
