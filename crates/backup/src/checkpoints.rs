@@ -20,7 +20,7 @@ use crate::coverage::Census;
 use crate::layout::{self, OPTIONAL, SNAPSHOTS};
 use crate::pauses::Pauses;
 use crate::wire::{CHUNK_BYTES, Listing, Request};
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::error::explain::unusable;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::platform::FileExt as _;
@@ -241,9 +241,9 @@ impl Checkpoints {
     }
 
     /// Ends a checkpoint that must not stay. Returns true if it stays.
-    pub(crate) fn review(&self, id: u64, now_ms: i64) -> bool {
+    pub(crate) fn review(&self, id: u64, now_ms: MonotonicMs) -> bool {
         let Some(checkpoint) = self.held.lock().get(&id).cloned() else { return false };
-        let reason = if now_ms - checkpoint.used_ms.load(Ordering::Relaxed) >= IDLE_MS {
+        let reason = if now_ms - MonotonicMs::new(checkpoint.used_ms.load(Ordering::Relaxed)) >= IDLE_MS {
             "the client sends no requests"
         } else if self.store.refusal(Purpose::Records).is_some()
             && (checkpoint.had_space || checkpoint.pinned_bytes(self.store.directory()) >= PINNED_BYTES_MAX)
@@ -260,8 +260,8 @@ impl Checkpoints {
         let (weak, clock) = (Arc::downgrade(self), self.clock.clone());
         tokio::spawn(async move {
             loop {
-                clock.sleep_until(clock.steady_ms().saturating_add(CHECK_INTERVAL_MS)).await;
-                let (weak, now_ms) = (weak.clone(), clock.steady_ms());
+                clock.sleep_for(CHECK_INTERVAL_MS).await;
+                let (weak, now_ms) = (weak.clone(), clock.monotonic_ms());
                 let stays =
                     spawn_blocking(move || weak.upgrade().is_some_and(|this| this.review(id, now_ms)));
                 if !stays.await.unwrap_or(false) {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_base::types::CLUSTER_METADATA_TOPIC_ID;
 use klamm_log::{LogManager, Pause};
 
@@ -22,9 +22,9 @@ impl Pauses {
     /// Returns true once the in-sync replicas have all that this node has acknowledged as leader, also with `acks=1`.
     pub async fn begin(&self, id: u64, logs: &LogManager, clock: &Clock) -> bool {
         self.0.lock().insert(id, logs.pause_acknowledgements());
-        let (pauses, timer, began_ms) = (Arc::downgrade(&self.0), clock.clone(), clock.steady_ms());
+        let (pauses, timer, began_ms) = (Arc::downgrade(&self.0), clock.clone(), clock.monotonic_ms());
         tokio::spawn(async move {
-            timer.sleep_until(began_ms + PAUSE_MS_MAX).await;
+            timer.sleep_to(began_ms + PAUSE_MS_MAX).await;
             if pauses.upgrade().is_some_and(|pauses| pauses.lock().remove(&id).is_some()) {
                 klamm_base::warn!("a backup did not end its pause of acknowledgements in time");
             }
@@ -36,10 +36,10 @@ impl Pauses {
         let mut awaited: Vec<_> = led.map(|log| (log.stored_end(), log)).collect();
         loop {
             awaited.retain(|(end, log)| log.offsets().high_watermark < *end);
-            if awaited.is_empty() || clock.steady_ms() - began_ms >= REPLICATION_MS {
+            if awaited.is_empty() || clock.monotonic_ms() - began_ms >= REPLICATION_MS {
                 return awaited.is_empty();
             }
-            clock.sleep_until(clock.steady_ms() + POLL_MS).await;
+            clock.sleep_for(POLL_MS).await;
         }
     }
 

@@ -14,6 +14,7 @@ use super::peer::{PeerOptions, Traffic};
 use super::security::{PeerStream, invalid, invalid_length, tls_failure};
 use super::versions::{self, Reply, Versions};
 use super::{Address, ClientError, is_denial};
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_protocol::header::{API_VERSIONS, decode_response_header, encode_request_header};
 use klamm_protocol::messages::{ApiVersionsRequest, Body as _};
 
@@ -33,7 +34,7 @@ pub struct Call {
     pub api_key: i16,
     pub versions: RangeInclusive<i16>,
     /// Deadline on the monotonic clock.
-    pub deadline_ms: i64,
+    pub deadline_ms: MonotonicMs,
     pub encode: EncodeBody,
     /// Receives the version and the body of the response.
     pub answer: oneshot::Sender<Result<(i16, Bytes), ClientError>>,
@@ -44,7 +45,7 @@ struct InFlight {
     api_key: i16,
     version: i16,
     correlation_id: i32,
-    deadline_ms: i64,
+    deadline_ms: MonotonicMs,
     answer: oneshot::Sender<Result<(i16, Bytes), ClientError>>,
 }
 
@@ -62,10 +63,10 @@ pub(crate) async fn connect(
     // The identity provider has timeouts of its own.
     options.security.token(&options.clock).await?;
     let stream = dial(address, options).await?;
-    let deadline_ms = options.clock.steady_ms().saturating_add(options.connect_timeout_ms);
+    let deadline_ms = options.clock.monotonic_ms() + options.connect_timeout_ms;
     tokio::select! {
         secured = options.security.secure(stream, address, options) => secured,
-        () = options.clock.sleep_until(deadline_ms) => {
+        () = options.clock.sleep_to(deadline_ms) => {
             Err(io::Error::new(io::ErrorKind::TimedOut, "handshake or authentication timed out"))
         }
     }
@@ -73,10 +74,10 @@ pub(crate) async fn connect(
 
 /// Opens a socket.
 async fn dial(address: &Address, options: &PeerOptions) -> io::Result<TcpStream> {
-    let deadline_ms = options.clock.steady_ms().saturating_add(options.connect_timeout_ms);
+    let deadline_ms = options.clock.monotonic_ms() + options.connect_timeout_ms;
     let stream = tokio::select! {
         stream = TcpStream::connect((&*address.host, address.port)) => stream?,
-        () = options.clock.sleep_until(deadline_ms) => {
+        () = options.clock.sleep_to(deadline_ms) => {
             return Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out"));
         }
     };
@@ -107,7 +108,7 @@ pub(crate) struct Connection<'a, S> {
     /// True if written bytes have to be flushed.
     unflushed: bool,
     /// Time on the monotonic clock after which no further request is sent.
-    replaced_ms: i64,
+    replaced_ms: MonotonicMs,
 }
 
 /// Event on a connection.
@@ -133,20 +134,20 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
             unread: BytesMut::new(),
             unwritten: BytesMut::new(),
             unflushed: false,
-            replaced_ms: i64::MAX,
+            replaced_ms: MonotonicMs::MAX,
         }
     }
 
     /// Sets the time after which another connection has to replace this one; `None` for no end.
     pub(crate) fn replace_after(&mut self, time_ms: Option<i64>) {
-        let now_ms = self.options.clock.steady_ms();
-        self.replaced_ms = time_ms.map_or(i64::MAX, |time_ms| now_ms.saturating_add(time_ms));
+        let now_ms = self.options.clock.monotonic_ms();
+        self.replaced_ms = time_ms.map_or(MonotonicMs::MAX, |time_ms| now_ms + time_ms);
     }
 
     /// Requests the API versions of the other node.
     pub(crate) async fn negotiate(&mut self) -> Result<(), ClientError> {
         let mut version = *ApiVersionsRequest::VERSIONS.end();
-        let deadline_ms = self.options.clock.steady_ms().saturating_add(self.options.connect_timeout_ms);
+        let deadline_ms = self.options.clock.monotonic_ms() + self.options.connect_timeout_ms;
         loop {
             let (answer, mut answered) = oneshot::channel();
             self.send(Call {
@@ -201,7 +202,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
     }
 
     fn is_replaced(&self) -> bool {
-        self.options.clock.steady_ms() >= self.replaced_ms
+        self.options.clock.monotonic_ms() >= self.replaced_ms
     }
 
     pub fn disconnected(&self, reason: &str) -> ClientError {
@@ -349,7 +350,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
 
     /// Drops the requests whose deadline has passed. Their callers time out by themselves.
     fn drop_expired(&mut self) {
-        let now_ms = self.options.clock.steady_ms();
+        let now_ms = self.options.clock.monotonic_ms();
         self.in_flight.retain(|call| call.deadline_ms > now_ms);
     }
 }
@@ -370,9 +371,9 @@ async fn next(calls: Option<&mut mpsc::Receiver<Call>>) -> Option<Call> {
     }
 }
 
-async fn expired(clock: &klamm_base::clock::Clock, at_ms: Option<i64>) {
+async fn expired(clock: &klamm_base::clock::Clock, at_ms: Option<MonotonicMs>) {
     match at_ms {
-        Some(at_ms) => clock.sleep_until(at_ms).await,
+        Some(at_ms) => clock.sleep_to(at_ms).await,
         None => std::future::pending().await,
     }
 }

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::{Address, ClientError, Peer, PeerOptions};
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_base::error::ErrorCode;
 use klamm_protocol::header::RequestHeader;
 use klamm_protocol::messages::*;
@@ -134,12 +134,12 @@ impl ControllerChannel {
         R::Response: ControllerAnswer,
     {
         let clock = &self.options.clock;
-        let deadline_ms = clock.steady_ms().saturating_add(timeout_ms);
+        let deadline_ms = clock.monotonic_ms() + timeout_ms;
         let mut last = ClientError::TimedOut(timeout_ms);
         let mut active = self.active.clone();
         loop {
             let asked = active.borrow_and_update().clone();
-            let left_ms = deadline_ms - clock.steady_ms();
+            let left_ms = deadline_ms - clock.monotonic_ms();
             if left_ms <= 0 {
                 return Err(last);
             }
@@ -172,12 +172,12 @@ impl ControllerChannel {
             let again_ms = match asked {
                 ActiveController::Unknown => deadline_ms,
                 ActiveController::Local | ActiveController::Remote(_) => {
-                    deadline_ms.min(clock.steady_ms() + RETRY_BACKOFF_MS)
+                    deadline_ms.min(clock.monotonic_ms() + RETRY_BACKOFF_MS)
                 }
             };
             tokio::select! {
                 () = changed(&mut active, &asked) => {}
-                () = clock.sleep_until(again_ms) => {}
+                () = clock.sleep_to(again_ms) => {}
             }
         }
     }
@@ -240,7 +240,7 @@ async fn within(
 ) -> Result<Bytes, ClientError> {
     tokio::select! {
         answer = answer => answer,
-        () = clock.sleep_until(clock.steady_ms().saturating_add(timeout_ms)) => {
+        () = clock.sleep_for(timeout_ms) => {
             Err(ClientError::TimedOut(timeout_ms))
         }
     }

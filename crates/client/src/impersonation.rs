@@ -12,6 +12,7 @@ use bytes::Bytes;
 use super::security::failed;
 use super::transport::Duplex;
 use super::{PeerOptions, login, versions_request};
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::ErrorCode;
 use klamm_protocol::messages::ApiVersionsRequest;
 use klamm_security::principal::Principal;
@@ -48,10 +49,10 @@ pub async fn impersonate(
     let field = encode(principal, host);
     let request =
         ApiVersionsRequest { unknown_tagged_fields: vec![(TAG.into(), field.clone())], ..versions_request() };
-    let deadline_ms = options.clock.steady_ms().saturating_add(options.connect_timeout_ms);
+    let deadline_ms = options.clock.monotonic_ms() + options.connect_timeout_ms;
     let response = tokio::select! {
         response = login::call(stream, &request, VERSION, &options.client_id) => response?,
-        () = options.clock.sleep_until(deadline_ms) => {
+        () = options.clock.sleep_to(deadline_ms) => {
             return Err(io::Error::new(io::ErrorKind::TimedOut, "impersonation timed out"));
         }
     };

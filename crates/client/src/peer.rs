@@ -4,14 +4,16 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use rand::Rng as _;
 use tokio::sync::{mpsc, oneshot};
 
-use super::connection::{Call, Connection};
+use super::connection::{Call, Connection, EncodeBody};
 use super::security::PeerSecurity;
 use super::transport::{Link, Tcp, Transport};
 use super::{Address, ClientError};
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_protocol::messages::{Body as _, Request};
 
 /// Number of requests that wait for a connection before further callers have to wait.
@@ -137,30 +139,37 @@ impl Peer {
     where
         R: Request + Send + 'static,
     {
-        let deadline_ms = self.clock.steady_ms().saturating_add(timeout_ms);
-        let (answer, answered) = oneshot::channel();
-        let call = Call {
-            api_key: R::KEY,
-            versions,
-            deadline_ms,
-            encode: Box::new(move |body, version| {
-                request.encode(body, version).map_err(|error| error.to_string())
-            }),
-            answer,
-        };
-        let exchange = async {
-            // The task ends when all senders are dropped.
-            let closed = || ClientError::TimedOut(timeout_ms);
-            self.calls.send(call).await.map_err(|_| closed())?;
-            answered.await.unwrap_or_else(|_| Err(closed()))
-        };
-        let (version, mut body) = tokio::select! {
-            answer = exchange => answer?,
-            () = self.clock.sleep_until(deadline_ms) => return Err(ClientError::TimedOut(timeout_ms)),
-        };
+        let encode: EncodeBody =
+            Box::new(move |body, version| request.encode(body, version).map_err(|error| error.to_string()));
+        let (version, mut body) = self.exchange(R::KEY, versions, encode, timeout_ms).await?;
         let response = R::Response::decode(&mut body, version)
             .map_err(|error| ClientError::Malformed(error.to_string()))?;
         Ok(VersionedResponse { response, version })
+    }
+
+    /// Does the part of a call that is the same for all requests, and returns the version and the body of the response.
+    fn exchange(
+        &self,
+        api_key: i16,
+        versions: RangeInclusive<i16>,
+        encode: EncodeBody,
+        timeout_ms: i64,
+    ) -> BoxFuture<'_, Result<(i16, Bytes), ClientError>> {
+        Box::pin(async move {
+            let deadline_ms = self.clock.monotonic_ms() + timeout_ms;
+            let (answer, answered) = oneshot::channel();
+            let call = Call { api_key, versions, deadline_ms, encode, answer };
+            let exchange = async {
+                // The task ends when all senders are dropped.
+                let closed = || ClientError::TimedOut(timeout_ms);
+                self.calls.send(call).await.map_err(|_| closed())?;
+                answered.await.unwrap_or_else(|_| Err(closed()))
+            };
+            tokio::select! {
+                answer = exchange => answer,
+                () = self.clock.sleep_to(deadline_ms) => Err(ClientError::TimedOut(timeout_ms)),
+            }
+        })
     }
 }
 
@@ -172,9 +181,9 @@ async fn run(
     mut calls: mpsc::Receiver<Call>,
 ) {
     let mut failures = 0;
-    let mut not_before_ms = i64::MIN;
+    let mut not_before_ms = MonotonicMs::MIN;
     while let Some(call) = calls.recv().await {
-        options.clock.sleep_until(not_before_ms).await;
+        options.clock.sleep_to(not_before_ms).await;
         // Its caller has given up, and may be a node that has stopped since.
         if call.answer.is_closed() {
             continue;
@@ -189,14 +198,14 @@ async fn run(
                     Ok(()) => {
                         failures = 0;
                         connection.run(call, &mut calls).await;
-                        not_before_ms = options.clock.steady_ms() + options.reconnect_backoff_ms;
+                        not_before_ms = options.clock.monotonic_ms() + options.reconnect_backoff_ms;
                         continue;
                     }
                     Err(error) => error,
                 }
             }
         };
-        not_before_ms = options.clock.steady_ms() + backoff_ms(&options, failures);
+        not_before_ms = options.clock.monotonic_ms() + backoff_ms(&options, failures);
         failures += 1;
         let _ = call.answer.send(Err(error.clone()));
         while let Ok(call) = calls.try_recv() {

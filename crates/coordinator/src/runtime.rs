@@ -23,7 +23,7 @@ use super::timers::Timers;
 use super::{
     Core, Decision, Journal, Loaded, PendingAppend, RecentTimes, RequestId, TimerChange, TimerKind, Token,
 };
-use klamm_base::clock::{Clock, Reading, StoryClock};
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs, Reading, StoryClock};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TimestampMs;
 
@@ -188,7 +188,7 @@ impl<C: Core> Runtime<C> {
             if !temporary.contains(&result) {
                 return result;
             }
-            clock.sleep_until(clock.steady_ms() + UPDATE_DELAY_MS).await;
+            clock.sleep_for(UPDATE_DELAY_MS).await;
         }
     }
 }
@@ -271,8 +271,8 @@ impl<C: Core> Task<C> {
             let journal = self.journal.clone();
             let mut loading = tokio::task::spawn_blocking(move || journal.load());
             let clock = self.clock.pace().clone();
-            let began_ms = clock.steady_ms();
-            let timeout = clock.sleep_until(began_ms + LOAD_WAIT_MS);
+            let began_ms = clock.monotonic_ms();
+            let timeout = clock.sleep_to(began_ms + LOAD_WAIT_MS);
             let loaded = tokio::select! {
                 biased;
                 () = self.stopped.cancelled() => return None,
@@ -281,8 +281,8 @@ impl<C: Core> Task<C> {
             };
             match loaded {
                 Ok(Ok(loaded)) => {
-                    let now_ms = clock.steady_ms();
-                    self.options.load_times.add(now_ms, now_ms - began_ms);
+                    let now_ms = clock.monotonic_ms();
+                    self.options.load_times.add(now_ms.get(), now_ms - began_ms);
                     info!(partition = name, took_ms = now_ms - began_ms, "coordinator state loaded");
                     return Some(loaded);
                 }
@@ -295,7 +295,7 @@ impl<C: Core> Task<C> {
 
     async fn refuse_for(&mut self, delay_ms: i64) -> Option<()> {
         let clock = self.clock.pace().clone();
-        let over = std::pin::pin!(clock.sleep_until(clock.steady_ms() + delay_ms));
+        let over = std::pin::pin!(clock.sleep_for(delay_ms));
         self.refuse_until(over).await
     }
 
@@ -321,14 +321,14 @@ impl<C: Core> Task<C> {
         }
         loop {
             let pace = self.clock.pace();
-            let pace_ms = pace.steady_ms();
+            let pace_ms = pace.monotonic_ms();
             let has_room = running.in_flight.len() < APPENDS_IN_FLIGHT_MAX;
             // Commits are stalled: requests get an error at once.
             let stalls = !has_room && running.in_flight[0].deadline_ms <= pace_ms;
             let answer_ms = running.next_answer(has_room, pace_ms);
             let is_round = |timer: &C::Timer| C::kind(timer) == TimerKind::Round;
             let (timer_ms, round_ms) = running.timers.next_deadlines(is_round);
-            let has_timer = has_room && timer_ms.min(round_ms) < i64::MAX;
+            let has_timer = has_room && timer_ms.min(round_ms) < MonotonicMs::MAX;
             tokio::select! {
                 biased;
                 () = self.stopped.cancelled() => return StopReason::Closed,
@@ -345,11 +345,11 @@ impl<C: Core> Task<C> {
                         return StopReason::Closed;
                     }
                 }
-                () = self.clock.sleep_until_next(timer_ms, round_ms), if has_timer => {}
-                () = pace.sleep_until(answer_ms.unwrap_or(i64::MAX)), if answer_ms.is_some() => {}
+                () = self.clock.sleep_until_next(timer_ms.get(), round_ms.get()), if has_timer => {}
+                () = pace.sleep_to(answer_ms.unwrap_or(MonotonicMs::MAX)), if answer_ms.is_some() => {}
             }
             let now = self.clock.read();
-            running.time_out(pace.steady_ms());
+            running.time_out(pace.monotonic_ms());
             if !has_room {
                 finish_all(batch.drain(..), Err(ErrorCode::CoordinatorNotAvailable));
                 continue;
@@ -362,14 +362,14 @@ impl<C: Core> Task<C> {
 }
 
 /// Cores get the wall clock, which dates their records; timers run on the monotonic clock.
-fn on_steady_clock<C: Core>(now: Reading, change: TimerChange<C::Timer>) -> TimerChange<C::Timer> {
+fn change_timer<C: Core>(timers: &mut Timers<C::Timer>, now: Reading, change: TimerChange<C::Timer>) {
     match change {
         TimerChange::Arm { timer, deadline_ms } => {
             let left_ms = deadline_ms.saturating_sub(now.wall_ms);
             let start_ms = now.skips_until_ms.filter(|_| C::kind(&timer) == TimerKind::Client);
-            TimerChange::Arm { timer, deadline_ms: start_ms.unwrap_or(now.steady_ms).saturating_add(left_ms) }
+            timers.arm(timer, MonotonicMs::new(start_ms.unwrap_or(now.steady_ms)) + left_ms);
         }
-        TimerChange::Cancel { timer } => TimerChange::Cancel { timer },
+        TimerChange::Cancel { timer } => timers.cancel(&timer),
     }
 }
 
@@ -385,7 +385,7 @@ async fn oldest_append<C: Core>(in_flight: &mut VecDeque<InFlight<C>>) -> Result
 struct InFlight<C: Core> {
     pending: PendingAppend,
     /// Deadline of these requests on the monotonic clock.
-    deadline_ms: i64,
+    deadline_ms: MonotonicMs,
     answered: Vec<Box<dyn Request<C>>>,
 }
 
@@ -415,7 +415,7 @@ impl<C: Core> RunningCore<C> {
         clock: StoryClock,
         write_timeout_ms: i64,
     ) -> Self {
-        let deadline_ms = clock.pace().steady_ms().saturating_add(write_timeout_ms);
+        let deadline_ms = clock.pace().monotonic_ms() + write_timeout_ms;
         let load = |pending| InFlight { pending, deadline_ms, answered: Vec::new() };
         Self {
             core: loaded.core,
@@ -453,11 +453,10 @@ impl<C: Core> RunningCore<C> {
         if jumped_ms > 0 {
             self.timers.postpone(jumped_ms, |timer| C::kind(timer) == TimerKind::Client);
         }
-        while let Some(timer) = self.timers.pop_due(now.steady_ms) {
+        while let Some(timer) = self.timers.pop_due(MonotonicMs::new(now.steady_ms)) {
             let decision = self.core.expire(now.wall_ms, &timer);
             if self.journal.check(&decision.events).is_err() {
-                let deadline_ms = now.steady_ms.saturating_add(REFUSED_TIMER_DELAY_MS);
-                self.timers.change(TimerChange::Arm { timer, deadline_ms });
+                self.timers.arm(timer, MonotonicMs::new(now.steady_ms) + REFUSED_TIMER_DELAY_MS);
                 continue;
             }
             self.replay(now, decision);
@@ -488,7 +487,7 @@ impl<C: Core> RunningCore<C> {
             self.journal.note(now.wall_ms, note);
         }
         for change in decision.timers {
-            self.timers.change(on_steady_clock::<C>(now, change));
+            change_timer::<C>(&mut self.timers, now, change);
         }
         for (id, answer) in decision.replies {
             if let Some(mut request) = self.waiting.remove(&id) {
@@ -506,7 +505,7 @@ impl<C: Core> RunningCore<C> {
         let answered = std::mem::take(&mut self.answered);
         match appended {
             Ok(Some(pending)) => {
-                let deadline_ms = self.clock.pace().steady_ms().saturating_add(self.write_timeout_ms);
+                let deadline_ms = self.clock.pace().monotonic_ms() + self.write_timeout_ms;
                 self.in_flight.push_back(InFlight { pending, deadline_ms, answered });
             }
             Ok(None) => match self.in_flight.back_mut() {
@@ -522,7 +521,7 @@ impl<C: Core> RunningCore<C> {
     }
 
     /// Returns the time at which requests have waited long enough for an append.
-    fn next_answer(&self, has_room: bool, pace_ms: i64) -> Option<i64> {
+    fn next_answer(&self, has_room: bool, pace_ms: MonotonicMs) -> Option<MonotonicMs> {
         let asks = |append: &&InFlight<C>| !append.answered.is_empty();
         let answer = self.in_flight.iter().find(asks).map(|append| append.deadline_ms);
         let stall = self.in_flight.front().map(|append| append.deadline_ms);
@@ -531,7 +530,7 @@ impl<C: Core> RunningCore<C> {
     }
 
     /// Answers requests that waited too long. Their records may still be committed later.
-    fn time_out(&mut self, pace_ms: i64) {
+    fn time_out(&mut self, pace_ms: MonotonicMs) {
         for append in self.in_flight.iter_mut().take_while(|append| append.deadline_ms <= pace_ms) {
             finish_all(append.answered.drain(..), Err(ErrorCode::CoordinatorNotAvailable));
         }
@@ -556,7 +555,7 @@ impl<C: Core> RunningCore<C> {
             let result = tokio::select! {
                 biased;
                 result = first.pending => result,
-                () = self.clock.pace().sleep_until(first.deadline_ms) => Err(ErrorCode::CoordinatorNotAvailable),
+                () = self.clock.pace().sleep_to(first.deadline_ms) => Err(ErrorCode::CoordinatorNotAvailable),
             };
             self.failed = self.failed.or(result.err());
             finish_all(first.answered, self.failed.map_or(Ok(()), Err));

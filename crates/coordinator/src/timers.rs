@@ -2,19 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::TimerChange;
+use klamm_base::clock::MonotonicMs;
 use klamm_base::types::TimestampMs;
 
 /// Time since a reading of the wall clock. If the clock was set back before it, any pause counts as over.
-pub(crate) fn age_ms(at_ms: i64, now_ms: i64) -> i64 {
+pub(crate) fn age_ms(at_ms: TimestampMs, now_ms: TimestampMs) -> i64 {
     if at_ms > now_ms { i64::MAX } else { now_ms.saturating_sub(at_ms) }
 }
 
 /// Timers by deadline. Each timer has at most one deadline.
 #[derive(Clone, Debug)]
 pub(crate) struct Timers<T> {
-    in_order: BTreeSet<(TimestampMs, T)>,
-    deadlines: BTreeMap<T, TimestampMs>,
+    in_order: BTreeSet<(MonotonicMs, T)>,
+    deadlines: BTreeMap<T, MonotonicMs>,
 }
 
 impl<T> Default for Timers<T> {
@@ -24,19 +24,14 @@ impl<T> Default for Timers<T> {
 }
 
 impl<T: Clone + Ord> Timers<T> {
-    /// Arms, moves or cancels a timer.
-    pub fn change(&mut self, change: TimerChange<T>) {
-        match change {
-            TimerChange::Arm { timer, deadline_ms } => {
-                self.cancel(&timer);
-                self.deadlines.insert(timer.clone(), deadline_ms);
-                self.in_order.insert((deadline_ms, timer));
-            }
-            TimerChange::Cancel { timer } => self.cancel(&timer),
-        }
+    /// Arms a timer, or moves its deadline.
+    pub(crate) fn arm(&mut self, timer: T, deadline_ms: MonotonicMs) {
+        self.cancel(&timer);
+        self.deadlines.insert(timer.clone(), deadline_ms);
+        self.in_order.insert((deadline_ms, timer));
     }
 
-    fn cancel(&mut self, timer: &T) {
+    pub(crate) fn cancel(&mut self, timer: &T) {
         if let Some((timer, deadline_ms)) = self.deadlines.remove_entry(timer) {
             self.in_order.remove(&(deadline_ms, timer));
         }
@@ -46,29 +41,29 @@ impl<T: Clone + Ord> Timers<T> {
     pub(crate) fn postpone(&mut self, by_ms: i64, is_chosen: impl Fn(&T) -> bool) {
         let chosen: Vec<_> = self.in_order.iter().filter(|(_, timer)| is_chosen(timer)).cloned().collect();
         for (deadline_ms, timer) in chosen {
-            self.change(TimerChange::Arm { timer, deadline_ms: deadline_ms.saturating_add(by_ms) });
+            self.arm(timer, deadline_ms + by_ms);
         }
     }
 
     /// Returns the earliest deadline.
-    pub(crate) fn next_deadline(&self) -> Option<TimestampMs> {
+    pub(crate) fn next_deadline(&self) -> Option<MonotonicMs> {
         self.in_order.first().map(|(deadline_ms, _)| *deadline_ms)
     }
 
     /// Returns the earliest deadline of all other timers and that of rounds, `i64::MAX` where there is none.
-    pub(crate) fn next_deadlines(&self, is_round: impl Fn(&T) -> bool) -> (TimestampMs, TimestampMs) {
-        let mut rounds_ms = i64::MAX;
+    pub(crate) fn next_deadlines(&self, is_round: impl Fn(&T) -> bool) -> (MonotonicMs, MonotonicMs) {
+        let mut rounds_ms = MonotonicMs::MAX;
         for (deadline_ms, timer) in &self.in_order {
             if !is_round(timer) {
                 return (*deadline_ms, rounds_ms);
             }
             rounds_ms = rounds_ms.min(*deadline_ms);
         }
-        (i64::MAX, rounds_ms)
+        (MonotonicMs::MAX, rounds_ms)
     }
 
     /// Removes the first timer whose deadline is not after `now_ms`.
-    pub(crate) fn pop_due(&mut self, now_ms: TimestampMs) -> Option<T> {
+    pub(crate) fn pop_due(&mut self, now_ms: MonotonicMs) -> Option<T> {
         if self.next_deadline()? > now_ms {
             return None;
         }
@@ -79,7 +74,7 @@ impl<T: Clone + Ord> Timers<T> {
 
     /// Iterates over all timers by deadline.
     #[cfg(test)]
-    pub fn iter(&self) -> impl Iterator<Item = &(TimestampMs, T)> {
+    pub fn iter(&self) -> impl Iterator<Item = &(MonotonicMs, T)> {
         self.in_order.iter()
     }
 }
@@ -91,16 +86,16 @@ mod tests {
     #[test]
     fn arming_a_timer_again_moves_its_deadline() {
         let mut timers = Timers::default();
-        timers.change(TimerChange::Arm { timer: "a", deadline_ms: 10 });
-        timers.change(TimerChange::Arm { timer: "b", deadline_ms: 20 });
-        timers.change(TimerChange::Arm { timer: "a", deadline_ms: 30 });
-        timers.change(TimerChange::Arm { timer: "c", deadline_ms: 5 });
-        timers.change(TimerChange::Cancel { timer: "c" });
-        assert_eq!(timers.next_deadline(), Some(20));
-        assert_eq!(timers.pop_due(19), None);
-        assert_eq!(timers.pop_due(40), Some("b"));
-        assert_eq!(timers.pop_due(40), Some("a"));
-        assert_eq!(timers.pop_due(40), None);
+        timers.arm("a", MonotonicMs::new(10));
+        timers.arm("b", MonotonicMs::new(20));
+        timers.arm("a", MonotonicMs::new(30));
+        timers.arm("c", MonotonicMs::new(5));
+        timers.cancel(&"c");
+        assert_eq!(timers.next_deadline(), Some(MonotonicMs::new(20)));
+        assert_eq!(timers.pop_due(MonotonicMs::new(19)), None);
+        assert_eq!(timers.pop_due(MonotonicMs::new(40)), Some("b"));
+        assert_eq!(timers.pop_due(MonotonicMs::new(40)), Some("a"));
+        assert_eq!(timers.pop_due(MonotonicMs::new(40)), None);
         assert_eq!(timers.next_deadline(), None);
     }
 

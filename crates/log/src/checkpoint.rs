@@ -11,6 +11,7 @@ use uuid::Uuid;
 use super::manager::LogManager;
 use super::partition::{Inner, Partition};
 use super::role::Role;
+use klamm_base::clock::MonotonicClock as _;
 use klamm_storage::{Durability, Key, Ops, Purpose};
 
 /// Partitions whose high watermark moved since the last checkpoint.
@@ -31,7 +32,7 @@ impl LogManager {
         let clock = self.clock().pace().clone();
         loop {
             self.shared().checkpoints.added.notified().await;
-            clock.sleep_until(clock.steady_ms().saturating_add(interval_ms)).await;
+            clock.sleep_for(interval_ms).await;
             self.checkpoint_high_watermarks();
         }
     }

@@ -22,7 +22,7 @@ use super::state::{PartitionState, Segment, decode_name, encode_name};
 use super::strays::{Stray, split_name};
 use super::tail::Tails;
 use super::transactions::partitions_with_aborted;
-use klamm_base::clock::StoryClock;
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs, StoryClock};
 use klamm_base::error::StorageError;
 use klamm_base::types::{LeaderEpoch, Offset, PartitionId, TimestampMs};
 use klamm_config::TopicConfig;
@@ -305,7 +305,7 @@ impl LogManager {
     pub async fn run_cache_expiry(self: Arc<Self>) {
         let clock = self.shared.clock.pace().clone();
         loop {
-            clock.sleep_until(clock.steady_ms().saturating_add(CACHE_INTERVAL_MS)).await;
+            clock.sleep_for(CACHE_INTERVAL_MS).await;
             self.shared.tails.expire();
             self.shared.store.expire_cache();
         }
@@ -402,8 +402,8 @@ impl LogManager {
     pub async fn run_syncs(self: Arc<Self>) {
         let clock = self.shared.clock.pace().clone();
         loop {
-            let at_ms = self.shared.sync_at_ms.load(Ordering::Relaxed);
-            if clock.steady_ms() >= at_ms {
+            let at_ms = MonotonicMs::new(self.shared.sync_at_ms.load(Ordering::Relaxed));
+            if clock.monotonic_ms() >= at_ms {
                 // Reset before the sync, because later appends need another one.
                 self.shared.sync_at_ms.store(i64::MAX, Ordering::Relaxed);
                 // Every writer learns of a failed write.
@@ -411,7 +411,7 @@ impl LogManager {
                 continue;
             }
             tokio::select! {
-                () = clock.sleep_until(at_ms) => {}
+                () = clock.sleep_to(at_ms) => {}
                 () = self.shared.sync_sooner.notified() => {}
             }
         }
@@ -437,12 +437,12 @@ impl LogManager {
 /// records. A forward jump takes effect one interval later, unless the clock was corrected by then.
 pub struct RetentionClock {
     wall_ms: TimestampMs,
-    steady_ms: i64,
+    steady_ms: MonotonicMs,
 }
 
 impl RetentionClock {
     pub fn new(clock: &StoryClock) -> Self {
-        Self { wall_ms: clock.now_ms(), steady_ms: clock.steady_ms() }
+        Self { wall_ms: clock.now_ms(), steady_ms: clock.monotonic_ms() }
     }
 
     /// Returns the time for one round of retention.

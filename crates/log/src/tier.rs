@@ -14,6 +14,7 @@ use super::state::Segment;
 use super::truncate::Target;
 use super::types::{FoundOffset, OffsetQuery, Offsets, Read, ReadUpTo};
 use super::watch::Watch;
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
 use klamm_protocol::producer_snapshot::ProducerEntry;
@@ -294,7 +295,7 @@ impl Partition {
             let clock = self.shared.clock.pace();
             tokio::select! {
                 () = watch.changed(u64::MAX) => {}
-                () = clock.sleep_until(clock.steady_ms() + RETRY_MS) => {}
+                () = clock.sleep_for(RETRY_MS) => {}
             }
             watch.take();
         }

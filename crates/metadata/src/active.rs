@@ -24,7 +24,7 @@ use super::follow::{LeadershipStart, Progress};
 use super::handle::Shared;
 use super::image::Image;
 use super::start::{self, Node};
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
 use klamm_base::types::Offset;
 use klamm_quorum::Quorum;
@@ -45,7 +45,7 @@ const TRANSACTIONS_SINCE: i16 = 13;
 /// Message to the controller task.
 pub(crate) enum Job {
     /// Request, with its time on the monotonic clock.
-    Decide(Box<dyn Command>, i64),
+    Decide(Box<dyn Command>, MonotonicMs),
     /// Complete earlier requests, then stop.
     Stop(oneshot::Sender<()>),
 }
@@ -136,7 +136,7 @@ impl ControllerTask {
             }
             let deadline_ms =
                 self.leading.as_ref().and_then(|leading| next_deadline_ms(&leading.head, &leading.soft));
-            let due = self.clock.sleep_until(deadline_ms.unwrap_or(i64::MAX));
+            let due = self.clock.sleep_to(deadline_ms.map_or(MonotonicMs::MAX, MonotonicMs::new));
             tokio::select! {
                 biased;
                 changed = self.progress.changed() => match changed {
@@ -145,7 +145,7 @@ impl ControllerTask {
                 },
                 job = mailbox.recv(), if stopped.is_none() && waiting < WAITING_MAX => match job {
                     Some(Job::Decide(command, requested_ms)) => {
-                        let waited_ms = self.clock.steady_ms() - requested_ms;
+                        let waited_ms = self.clock.monotonic_ms() - requested_ms;
                         self.shared.counters.queue_ms.store(waited_ms, Relaxed);
                         self.process(command);
                     },

@@ -30,7 +30,7 @@ use super::publisher::{ImageListener, Publisher, ReplicaListener, TopicConfigs};
 use super::snapshot::Due;
 use super::start::{BootState, Node, log_config, quorum_config};
 use super::status::{Counters, Status};
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
 use klamm_base::types::{
     CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, LeaderEpoch, NodeId, Offset, ProducerId,
@@ -193,7 +193,7 @@ pub struct Metadata {
     /// Result of the first image, until it was awaited.
     loading: Mutex<Option<Loading>>,
     /// When the first image was there, on the monotonic clock.
-    loaded_ms: std::sync::OnceLock<i64>,
+    loaded_ms: std::sync::OnceLock<MonotonicMs>,
 }
 
 /// Receiver of the first image's result.
@@ -264,7 +264,7 @@ impl Metadata {
             due: Due::new(
                 options.config.metadata_log_max_record_bytes_between_snapshots,
                 options.config.metadata_log_max_snapshot_interval_ms,
-                options.clock.steady_ms(),
+                options.clock.monotonic_ms(),
             ),
             first: if leads_alone { FirstImage::WhenActive } else { FirstImage::WhenLoaded },
             reconcile_at_ms: None,
@@ -306,7 +306,7 @@ impl Metadata {
     pub async fn loaded(&self) -> Result<(), StorageError> {
         let Some(first) = self.loading.lock().take() else { return Ok(()) };
         first.await.map_err(|_| StorageError::Write("the metadata log was closed".to_owned()))??;
-        self.loaded_ms.get_or_init(|| self.clock.steady_ms());
+        self.loaded_ms.get_or_init(|| self.clock.monotonic_ms());
         let image = self.shared.image();
         info!(
             epoch = image.epoch,
@@ -319,7 +319,7 @@ impl Metadata {
     }
 
     pub(crate) fn loaded_for_ms(&self) -> i64 {
-        self.loaded_ms.get().map_or(0, |loaded_ms| self.clock.steady_ms() - loaded_ms)
+        self.loaded_ms.get().map_or(0, |loaded_ms| self.clock.monotonic_ms() - *loaded_ms)
     }
 
     /// True once this node has applied the metadata log up to a high watermark of the quorum's leader. Before that,
@@ -441,7 +441,7 @@ impl Metadata {
     /// Waits until the published image meets a condition; returns false after the timeout.
     pub async fn wait_until(&self, clock: &Clock, timeout_ms: i64, wanted: impl Fn(&Image) -> bool) -> bool {
         let mut published = self.shared.published.subscribe();
-        let timeout = clock.sleep_until(clock.steady_ms().saturating_add(timeout_ms));
+        let timeout = clock.sleep_for(timeout_ms);
         tokio::select! {
             biased;
             _ = published.wait_for(|_| wanted(&self.shared.image())) => true,
@@ -626,7 +626,7 @@ impl Metadata {
         let (sender, replied) = oneshot::channel();
         let request = PendingRequest { decide, sender, records_max };
         self.mailbox
-            .send(Job::Decide(Box::new(request), self.clock.steady_ms()))
+            .send(Job::Decide(Box::new(request), self.clock.monotonic_ms()))
             .await
             .map_err(|_| stopped())?;
         replied.await.map_err(|_| stopped())?

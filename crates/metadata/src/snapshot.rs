@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::image::{BrokerImage, Image};
-use klamm_base::types::TimestampMs;
+use klamm_base::clock::MonotonicMs;
 use klamm_config::BrokerConfig;
 use klamm_config::broker::BROKER_KEYS;
 use klamm_config::key::{ConfigKey, Scope, find};
@@ -139,12 +139,12 @@ pub(crate) struct Due {
     /// unlimited.
     pub(crate) interval_ms_max: i64,
     bytes: i64,
-    since_ms: TimestampMs,
+    since_ms: MonotonicMs,
 }
 
 impl Due {
     /// Starts at this time of the monotonic clock.
-    pub fn new(bytes_max: i64, interval_ms_max: i64, now_ms: TimestampMs) -> Self {
+    pub fn new(bytes_max: i64, interval_ms_max: i64, now_ms: MonotonicMs) -> Self {
         Self { bytes_max, interval_ms_max, bytes: 0, since_ms: now_ms }
     }
 
@@ -154,13 +154,13 @@ impl Due {
     }
 
     /// True if a snapshot is due. As in Kafka, none is due without new records.
-    pub(crate) fn is_due(&self, now_ms: TimestampMs) -> bool {
+    pub(crate) fn is_due(&self, now_ms: MonotonicMs) -> bool {
         let late = self.interval_ms_max > 0 && now_ms - self.since_ms >= self.interval_ms_max;
         self.bytes >= self.bytes_max || (late && self.bytes > 0)
     }
 
     /// Restarts the schedule after a snapshot.
-    pub(crate) fn taken(&mut self, now_ms: TimestampMs) {
+    pub(crate) fn taken(&mut self, now_ms: MonotonicMs) {
         *self = Self::new(self.bytes_max, self.interval_ms_max, now_ms);
     }
 }
@@ -285,16 +285,16 @@ mod tests {
 
     #[test]
     fn a_snapshot_is_due_after_a_size_or_a_time() {
-        let mut due = Due::new(100, 1_000, 5);
-        assert!(!due.is_due(2_000), "nothing was loaded");
+        let mut due = Due::new(100, 1_000, MonotonicMs::new(5));
+        assert!(!due.is_due(MonotonicMs::new(2_000)), "nothing was loaded");
         due.loaded(99);
-        assert!(!due.is_due(1_004) && due.is_due(1_005));
+        assert!(!due.is_due(MonotonicMs::new(1_004)) && due.is_due(MonotonicMs::new(1_005)));
         due.loaded(1);
-        assert!(due.is_due(6));
-        due.taken(6);
-        assert!(!due.is_due(5_000));
-        let mut never = Due::new(100, 0, 0);
+        assert!(due.is_due(MonotonicMs::new(6)));
+        due.taken(MonotonicMs::new(6));
+        assert!(!due.is_due(MonotonicMs::new(5_000)));
+        let mut never = Due::new(100, 0, MonotonicMs::new(0));
         never.loaded(1);
-        assert!(!never.is_due(i64::MAX));
+        assert!(!never.is_due(MonotonicMs::new(i64::MAX)));
     }
 }

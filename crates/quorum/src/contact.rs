@@ -9,6 +9,7 @@ use super::core::QuorumCore;
 use super::core::membership::VoterProblem;
 use super::core::message::{RequestError, Response, RoleName};
 use super::handle::Shared;
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::NodeId;
 
@@ -25,8 +26,8 @@ const CHECK_EVERY_MS: i64 = 500;
 #[derive(Debug)]
 pub(crate) struct Contact {
     /// Last time this node led, or a leader served it.
-    last_leader_ms: i64,
-    last_response_ms: HashMap<NodeId, i64>,
+    last_leader_ms: MonotonicMs,
+    last_response_ms: HashMap<NodeId, MonotonicMs>,
     /// Failed requests to each node since the start; selects the address to try next.
     failures: HashMap<NodeId, usize>,
     /// Nodes whose address has answered for another cluster.
@@ -36,7 +37,7 @@ pub(crate) struct Contact {
 }
 
 impl Contact {
-    pub fn new(now_ms: i64) -> Self {
+    pub fn new(now_ms: MonotonicMs) -> Self {
         Self {
             last_leader_ms: now_ms,
             last_response_ms: HashMap::new(),
@@ -68,7 +69,7 @@ impl Contact {
     }
 
     /// Records the result of a request.
-    pub fn record(&mut self, node: NodeId, answer: &Result<Response, RequestError>, now_ms: i64) {
+    pub fn record(&mut self, node: NodeId, answer: &Result<Response, RequestError>, now_ms: MonotonicMs) {
         let (is_led, is_found) = match answer {
             Ok(Response::Fetch(header, _) | Response::FetchSnapshot(header, _)) => {
                 (header.error.is_none(), true)
@@ -119,7 +120,7 @@ impl fmt::Display for Leaderless {
 
 impl Shared {
     /// Returns how long this node has had no leader; `None` if it has one, or leads.
-    pub fn leaderless(&self, now_ms: i64) -> Option<Leaderless> {
+    pub fn leaderless(&self, now_ms: MonotonicMs) -> Option<Leaderless> {
         let mut contact = self.contact.lock();
         if self.leadership.borrow().role == RoleName::Leader {
             contact.last_leader_ms = now_ms;
@@ -129,7 +130,7 @@ impl Shared {
             return None;
         }
         let is_unreachable = |id: &NodeId| {
-            contact.last_response_ms.get(id).is_none_or(|at_ms| now_ms - at_ms >= UNREACHABLE_AFTER_MS)
+            contact.last_response_ms.get(id).is_none_or(|at_ms| now_ms - *at_ms >= UNREACHABLE_AFTER_MS)
         };
         let unreachable = self.with_core(|core| {
             let (local, voters) = (core.local().id, core.membership().voters());
@@ -147,11 +148,11 @@ impl Shared {
 
 /// Problems of the voter set, with the time of their first detection, and whether they were logged.
 #[derive(Debug, Default)]
-struct VoterProblems(BTreeMap<VoterProblem, (i64, bool)>);
+struct VoterProblems(BTreeMap<VoterProblem, (MonotonicMs, bool)>);
 
 impl VoterProblems {
     /// Takes the present problems; returns those to log, each once as long as it lasts.
-    fn update(&mut self, present: &[VoterProblem], now_ms: i64) -> Vec<VoterProblem> {
+    fn update(&mut self, present: &[VoterProblem], now_ms: MonotonicMs) -> Vec<VoterProblem> {
         self.0.retain(|problem, _| present.contains(problem));
         let mut lasting = Vec::new();
         for problem in present {
@@ -206,10 +207,11 @@ pub async fn run(shared: Arc<Shared>) {
     let (mut warned_ms, mut problems) = (None, VoterProblems::default());
     let mut catch_up_logged = None;
     loop {
-        let now_ms = clock.steady_ms();
+        let now_ms = clock.monotonic_ms();
         shared.with_core(|core| {
             let awaited = core.awaited_voters();
-            let is_news = |(at_ms, logged): &(i64, _)| now_ms - at_ms >= WARN_EVERY_MS || *logged != awaited;
+            let is_news =
+                |(at_ms, logged): &(MonotonicMs, _)| now_ms - *at_ms >= WARN_EVERY_MS || *logged != awaited;
             if core.is_catching_up() && catch_up_logged.as_ref().is_none_or(is_news) {
                 log_catching_up(core);
                 catch_up_logged = Some((now_ms, awaited));
@@ -228,7 +230,7 @@ pub async fn run(shared: Arc<Shared>) {
         problems.update(&present, now_ms).into_iter().for_each(log_problem);
         tokio::select! {
             _ = progress.wait_for(|progress| progress.closed) => return,
-            () = clock.sleep_until(now_ms + CHECK_EVERY_MS) => {}
+            () = clock.sleep_to(now_ms + CHECK_EVERY_MS) => {}
         }
     }
 }
@@ -241,11 +243,11 @@ mod tests {
     fn a_lasting_problem_is_logged_once() {
         let mut problems = VoterProblems::default();
         let absent = [VoterProblem::Absent(3)];
-        assert_eq!(problems.update(&absent, 0), []);
-        assert_eq!(problems.update(&[], 30_000), [], "it was a restart");
-        assert_eq!(problems.update(&absent, 31_000), []);
-        assert_eq!(problems.update(&absent, 90_999), []);
-        assert_eq!(problems.update(&absent, 91_000), absent);
-        assert_eq!(problems.update(&absent, 200_000), []);
+        assert_eq!(problems.update(&absent, MonotonicMs::new(0)), []);
+        assert_eq!(problems.update(&[], MonotonicMs::new(30_000)), [], "it was a restart");
+        assert_eq!(problems.update(&absent, MonotonicMs::new(31_000)), []);
+        assert_eq!(problems.update(&absent, MonotonicMs::new(90_999)), []);
+        assert_eq!(problems.update(&absent, MonotonicMs::new(91_000)), absent);
+        assert_eq!(problems.update(&absent, MonotonicMs::new(200_000)), []);
     }
 }

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::Duration;
 
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::{debug, error, info};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -137,7 +138,7 @@ impl Executor {
             biased;
             (epoch, appended) = first(&mut self.appends) => Input::Flushed(epoch, appended),
             work = queue.recv() => Input::Work(work.unwrap_or(Work::Stop)),
-            () = clock.sleep_until(deadline.unwrap_or(i64::MAX)), if deadline.is_some() => Input::Time,
+            () = clock.sleep_to(deadline.unwrap_or(MonotonicMs::MAX)), if deadline.is_some() => Input::Time,
         }
     }
 
@@ -204,8 +205,8 @@ impl Executor {
         Ok(())
     }
 
-    fn measure(&self, measure: impl FnOnce(&mut Meters, i64)) {
-        measure(&mut self.shared.meters.lock(), self.disk.clock.steady_ms());
+    fn measure(&self, measure: impl FnOnce(&mut Meters, MonotonicMs)) {
+        measure(&mut self.shared.meters.lock(), self.disk.clock.monotonic_ms());
     }
 
     /// Writes what no append took along.
@@ -271,7 +272,7 @@ impl Executor {
             {
                 error!(reason, "cannot authenticate with controller");
             }
-            shared.contact.lock().record(node, &response, shared.clock.steady_ms());
+            shared.contact.lock().record(node, &response, shared.clock.monotonic_ms());
             shared.step_in(generation, Event::Response(correlation, response));
         });
     }
@@ -371,12 +372,12 @@ impl Executor {
         let last = self.shared.leadership.borrow().clone();
         let leader = last.leader.filter(|leader| *leader != self.config.local.key.id);
         self.publish_leadership(Leadership { leader, role: RoleName::Unattached, ..last });
-        let mut look_at_ms = self.disk.clock.steady_ms() + FIND_LEADER_MS;
+        let mut look_at_ms = self.disk.clock.monotonic_ms() + FIND_LEADER_MS;
         loop {
             tokio::time::sleep(RETRY).await;
-            if self.disk.clock.steady_ms() >= look_at_ms {
+            if self.disk.clock.monotonic_ms() >= look_at_ms {
                 self.find_leader(&voters).await;
-                look_at_ms = self.disk.clock.steady_ms() + FIND_LEADER_MS;
+                look_at_ms = self.disk.clock.monotonic_ms() + FIND_LEADER_MS;
             }
             while let Ok(work) = queue.try_recv() {
                 if matches!(work, Work::Stop) {
@@ -387,7 +388,7 @@ impl Executor {
                 continue;
             }
             let disk = self.disk.clone();
-            match blocking(move || disk.durable_state()).await {
+            match blocking(move || disk.recover_state()).await {
                 Ok(durable_state) => {
                     self.config.seed = self.config.seed.wrapping_add(1);
                     self.config.auto_join |= self.shared.may_join.load(Ordering::Relaxed);

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error;
 use tokio::sync::mpsc;
 
@@ -50,7 +51,7 @@ pub async fn run(shared: Arc<Shared>, disk: Disk, log_start: Offset, events: mps
             Err(problem) => {
                 error!(%problem, "cannot read metadata log");
                 let clock = feed.disk.clock.clone();
-                clock.sleep_until(clock.steady_ms() + RETRY_MS).await;
+                clock.sleep_for(RETRY_MS).await;
                 if !progress.closed {
                     continue;
                 }

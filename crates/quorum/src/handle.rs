@@ -21,7 +21,7 @@ use super::files::{SnapshotFiles, SnapshotReader};
 use super::lineage::{Lineage, are_forked};
 use super::meters::{Meters, QuorumRates};
 use super::watchdog;
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
 use klamm_client::Traffic;
@@ -208,8 +208,8 @@ impl Shared {
     }
 
     /// Time at which the core wants the next [`Event::Tick`].
-    pub fn deadline(&self) -> Option<i64> {
-        self.state.lock().core.as_ref().and_then(QuorumCore::deadline)
+    pub fn deadline(&self) -> Option<MonotonicMs> {
+        self.state.lock().core.as_ref().and_then(QuorumCore::deadline).map(MonotonicMs::new)
     }
 
     /// Replaces the core. Queued actions of the old one are dropped, and requests that wait for it fail.
@@ -265,7 +265,7 @@ impl Quorum {
         let files = SnapshotFiles::of(store.directory());
         let disk = Disk { store, log, files: files.clone(), clock: clock.clone() };
         let reading = disk.clone();
-        let durable_state = driver::blocking(move || reading.durable_state()).await?;
+        let durable_state = driver::blocking(move || reading.recover_state()).await?;
         disk.log.follow_quorum();
         let (log_start, listener) = (durable_state.log.start, config.listener.clone());
         let (core, actions) = QuorumCore::start(config.clone(), durable_state, clock.steady_ms());
@@ -275,7 +275,7 @@ impl Quorum {
         let state = State { core: None, generation: 0, next_token: 1, waiting: HashMap::new() };
         let shared = Arc::new(Shared {
             state: Mutex::new(state),
-            contact: Mutex::new(Contact::new(clock.steady_ms())),
+            contact: Mutex::new(Contact::new(clock.monotonic_ms())),
             lineage: Lineage::default(),
             may_join: AtomicBool::new(false),
             clock,
@@ -441,7 +441,7 @@ impl Quorum {
 
     /// Returns how long this node has had no leader, with the unreachable voters; `None` if it has one, or leads.
     pub fn leaderless(&self) -> Option<Leaderless> {
-        self.shared.leaderless(self.shared.clock.steady_ms())
+        self.shared.leaderless(self.shared.clock.monotonic_ms())
     }
 
     /// Returns why this node refuses to follow the leader, if it does.
@@ -451,7 +451,7 @@ impl Quorum {
 
     /// Returns rates and latencies of the quorum for metrics.
     pub fn rates(&self) -> QuorumRates {
-        self.shared.meters.lock().rates(self.shared.clock.steady_ms())
+        self.shared.meters.lock().rates(self.shared.clock.monotonic_ms())
     }
 
     /// Returns the traffic to other quorum nodes since the start, for metrics.
@@ -503,13 +503,14 @@ impl Quorum {
             self.shared.step(Event::Shutdown);
             let mut leadership = self.shared.leadership.subscribe();
             let clock = self.shared.clock.clone();
-            let until_ms = clock.steady_ms() + STOP_WITHIN_MS;
-            while self.shared.with_core(|core| core.can_stop()) == Some(false) && clock.steady_ms() < until_ms
+            let until_ms = clock.monotonic_ms() + STOP_WITHIN_MS;
+            while self.shared.with_core(|core| core.can_stop()) == Some(false)
+                && clock.monotonic_ms() < until_ms
             {
-                let again_ms = clock.steady_ms() + 10;
+                let again_ms = clock.monotonic_ms() + 10;
                 tokio::select! {
                     _ = leadership.changed() => {}
-                    () = clock.sleep_until(again_ms) => {}
+                    () = clock.sleep_to(again_ms) => {}
                 }
             }
         };

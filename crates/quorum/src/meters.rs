@@ -1,5 +1,6 @@
 //! Rates and latencies of the quorum over the last 30 to 60 seconds (`KafkaRaftMetrics` with its default windows).
 
+use klamm_base::clock::MonotonicMs;
 use klamm_base::types::Offset;
 
 /// Length of a window; a metric covers the last two.
@@ -10,7 +11,7 @@ const TIMED_APPENDS_MAX: usize = 64;
 /// Values recorded in one window.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Window {
-    began_ms: i64,
+    began_ms: MonotonicMs,
     sum: f64,
     max: f64,
     count: u32,
@@ -24,7 +25,7 @@ struct Meter {
 }
 
 impl Meter {
-    fn record(&mut self, now_ms: i64, value: f64) {
+    fn record(&mut self, now_ms: MonotonicMs, value: f64) {
         *self = self.at(now_ms);
         self.current.sum += value;
         self.current.max = self.current.max.max(value);
@@ -32,10 +33,10 @@ impl Meter {
     }
 
     /// Returns the meter as of this time, without values older than two windows.
-    fn at(mut self, now_ms: i64) -> Self {
+    fn at(mut self, now_ms: MonotonicMs) -> Self {
         let behind_ms = now_ms - self.current.began_ms;
         if behind_ms >= 2 * WINDOW_MS {
-            self.before = Window { began_ms: now_ms - WINDOW_MS, ..Window::default() };
+            self.before = Window { began_ms: now_ms + -WINDOW_MS, ..Window::default() };
             self.current = Window { began_ms: now_ms, ..Window::default() };
         } else if behind_ms >= WINDOW_MS {
             self.before = self.current;
@@ -44,7 +45,7 @@ impl Meter {
         self
     }
 
-    fn per_second(&self, now_ms: i64) -> f64 {
+    fn per_second(&self, now_ms: MonotonicMs) -> f64 {
         let meter = self.at(now_ms);
         // Like Kafka, divides by one whole window at least, so that the first values do not show as a spike.
         let elapsed_ms = (now_ms - meter.before.began_ms).clamp(WINDOW_MS, 2 * WINDOW_MS);
@@ -52,7 +53,7 @@ impl Meter {
         (meter.before.sum + meter.current.sum) / seconds
     }
 
-    fn latency(&self, now_ms: i64) -> Option<Latency> {
+    fn latency(&self, now_ms: MonotonicMs) -> Option<Latency> {
         let Self { before, current } = self.at(now_ms);
         let count = before.count + current.count;
         (count > 0).then(|| Latency {
@@ -79,8 +80,8 @@ pub(crate) struct Meters {
     commits: Meter,
     elections: Meter,
     /// End offset and time of each append that is not committed yet.
-    uncommitted: Vec<(Offset, i64)>,
-    electing_since_ms: Option<i64>,
+    uncommitted: Vec<(Offset, MonotonicMs)>,
+    electing_since_ms: Option<MonotonicMs>,
 }
 
 /// Rates and latencies at one moment.
@@ -97,18 +98,18 @@ pub struct QuorumRates {
 }
 
 impl Meters {
-    pub fn appended(&mut self, now_ms: i64, base_offset: Offset, end: Offset) {
+    pub fn appended(&mut self, now_ms: MonotonicMs, base_offset: Offset, end: Offset) {
         self.appended.record(now_ms, i32::try_from(end - base_offset).map_or(0.0, f64::from));
         if self.uncommitted.len() < TIMED_APPENDS_MAX {
             self.uncommitted.push((end, now_ms));
         }
     }
 
-    pub fn fetched(&mut self, now_ms: i64, records: Offset) {
+    pub fn fetched(&mut self, now_ms: MonotonicMs, records: Offset) {
         self.fetched.record(now_ms, i32::try_from(records).map_or(0.0, f64::from));
     }
 
-    pub fn committed(&mut self, now_ms: i64, offset: Offset) {
+    pub fn committed(&mut self, now_ms: MonotonicMs, offset: Offset) {
         let done = self.uncommitted.partition_point(|(end, _)| *end <= offset);
         for (_, appended_ms) in self.uncommitted.drain(..done) {
             let took_ms = i32::try_from(now_ms - appended_ms).map_or(0.0, f64::from);
@@ -117,7 +118,7 @@ impl Meters {
     }
 
     /// Records whether a leader is known, and whether this node leads.
-    pub(crate) fn leader_changed(&mut self, now_ms: i64, known: bool, leads: bool) {
+    pub(crate) fn leader_changed(&mut self, now_ms: MonotonicMs, known: bool, leads: bool) {
         if !leads {
             self.uncommitted.clear();
         }
@@ -128,7 +129,7 @@ impl Meters {
         }
     }
 
-    pub fn rates(&self, now_ms: i64) -> QuorumRates {
+    pub fn rates(&self, now_ms: MonotonicMs) -> QuorumRates {
         QuorumRates {
             appended_per_second: self.appended.per_second(now_ms),
             fetched_per_second: self.fetched.per_second(now_ms),
@@ -145,17 +146,17 @@ mod tests {
     #[test]
     fn latencies_expire_after_two_windows() {
         let mut meters = Meters::default();
-        meters.leader_changed(100_000, false, false);
-        meters.leader_changed(101_500, true, true);
-        meters.appended(102_000, 7, 10);
-        meters.appended(102_000, 10, 37);
-        meters.committed(102_004, 10);
-        meters.committed(102_010, 37);
-        let rates = meters.rates(102_010);
+        meters.leader_changed(MonotonicMs::new(100_000), false, false);
+        meters.leader_changed(MonotonicMs::new(101_500), true, true);
+        meters.appended(MonotonicMs::new(102_000), 7, 10);
+        meters.appended(MonotonicMs::new(102_000), 10, 37);
+        meters.committed(MonotonicMs::new(102_004), 10);
+        meters.committed(MonotonicMs::new(102_010), 37);
+        let rates = meters.rates(MonotonicMs::new(102_010));
         assert_eq!(rates.commit, Some(Latency { average_ms: 7.0, max_ms: 10.0 }));
         assert_eq!(rates.election, Some(Latency { average_ms: 1_500.0, max_ms: 1_500.0 }));
         assert!((rates.appended_per_second - 30.0 / 32.01).abs() < 0.2, "{rates:?}");
-        let later = meters.rates(102_010 + 2 * WINDOW_MS);
+        let later = meters.rates(MonotonicMs::new(102_010 + 2 * WINDOW_MS));
         assert_eq!((later.commit, later.election), (None, None));
         assert!(later.appended_per_second.abs() < f64::EPSILON);
     }
@@ -163,9 +164,9 @@ mod tests {
     #[test]
     fn a_former_leader_measures_no_commits() {
         let mut meters = Meters::default();
-        meters.appended(1_000, 4, 5);
-        meters.leader_changed(2_000, true, false);
-        meters.committed(3_000, 5);
-        assert_eq!(meters.rates(3_000).commit, None);
+        meters.appended(MonotonicMs::new(1_000), 4, 5);
+        meters.leader_changed(MonotonicMs::new(2_000), true, false);
+        meters.committed(MonotonicMs::new(3_000), 5);
+        assert_eq!(meters.rates(MonotonicMs::new(3_000)).commit, None);
     }
 }

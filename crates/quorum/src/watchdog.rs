@@ -8,6 +8,7 @@ use std::convert::Infallible;
 
 use super::core::message::Event;
 use super::handle::Shared;
+use klamm_base::clock::MonotonicClock as _;
 use klamm_storage::{Durability, Ops, Store};
 
 /// Pause between two probes, in units of `controller.quorum.fetch.timeout.ms`.
@@ -26,14 +27,14 @@ pub(crate) async fn run(shared: &Shared, store: Store, fetch_timeout_ms: i64) ->
             let _ = progress.changed().await;
             continue;
         };
-        clock.sleep_until(clock.steady_ms() + PAUSE_TIMEOUTS * fetch_timeout_ms).await;
+        clock.sleep_for(PAUSE_TIMEOUTS * fetch_timeout_ms).await;
         let waited_ms = PROBE_TIMEOUTS * fetch_timeout_ms;
         tokio::select! {
             biased;
             // An empty write waits for all earlier ones, as an append would. The first real append may come only with an
             // ISR change, half a minute into the outage. A write that fails is left to the executor.
             _ = store.commit(Ops::new(), Durability::Process) => {}
-            () = clock.sleep_until(clock.steady_ms() + waited_ms) => {
+            () = clock.sleep_for(waited_ms) => {
                 if replaceable() == Some(epoch) {
                     shared.step(Event::Resign(epoch));
                     klamm_base::error!(epoch, waited_ms, "the disk is not responding, resigned as active controller");

@@ -17,6 +17,7 @@ use super::segment::{Event, Segment, State};
 use super::snapshot;
 use super::tier::Tier;
 use super::view::View;
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::types::{Offset, TimestampMs, TopicIdPartition, kafka_id, random_kafka_id};
 
 /// Object with the random id of the location. It moves with a copy of the objects.
@@ -47,7 +48,7 @@ fn new_id() -> String {
 }
 
 /// Last check: its time, the journal's id, and the result.
-type Check = tokio::sync::Mutex<Option<(i64, Uuid, Result<(), RemoteError>)>>;
+type Check = tokio::sync::Mutex<Option<(MonotonicMs, Uuid, Result<(), RemoteError>)>>;
 
 /// Checks that all partitions share, with their failures.
 #[derive(Debug, Default)]
@@ -165,7 +166,7 @@ impl Tier {
     /// Like [`Self::claim`], before an upload. Deletions need no new marker, so they work in a store that is full.
     pub async fn claim_for_upload(&self) -> Result<(), RemoteError> {
         self.claim().await?;
-        self.cached(&self.claims.marker, i64::MAX, Box::pin(self.mark())).await
+        self.cached(&self.claims.marker, i64::MAX, Box::pin(self.write_marker())).await
     }
 
     /// Runs a check unless its last result is still valid. A success is so for `success_ms`.
@@ -179,12 +180,12 @@ impl Tier {
         let mut last = last.lock().await;
         if let Some((at_ms, journal_id, result)) = &*last
             && *journal_id == id
-            && self.clock().steady_ms() - at_ms < if result.is_ok() { success_ms } else { CLAIM_MS }
+            && self.clock().monotonic_ms() - *at_ms < if result.is_ok() { success_ms } else { CLAIM_MS }
         {
             return result.clone();
         }
         let result = check.await;
-        *last = Some((self.clock().steady_ms(), id, result.clone()));
+        *last = Some((self.clock().monotonic_ms(), id, result.clone()));
         result
     }
 
@@ -242,7 +243,7 @@ impl Tier {
     }
 
     /// Adds a marker after the latest one. If another broker is first, its marker serves as well.
-    async fn mark(&self) -> Result<(), RemoteError> {
+    async fn write_marker(&self) -> Result<(), RemoteError> {
         let records = self.journal.current_view(self.record_key()?).await?;
         let (number, id) = (records.all().last().map_or(1, |latest| latest.end), new_id());
         self.check_records(&records).await?;

@@ -14,6 +14,7 @@ use super::producers::Producers;
 use super::segment::{Event, Segment, State, epochs_between};
 use super::tier::{Tier, key_of};
 use super::view::View;
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::{Offset, TimestampMs, random_kafka_id};
 use klamm_log::{AbortedTransaction, LocalSegment, Ops, Partition, ReadUpTo, Reason, TierState};
 use klamm_protocol::batch::BatchView;
@@ -58,7 +59,7 @@ impl SegmentCopy<'_> {
         tier.claim_for_upload().await?;
         // An offline registry must not fill the disk. A restore then lacks the newest schemas, but reuses no id.
         if let Err(error) = tier.journal.save_schemas(&tier.bucket).await
-            && tier.metrics.should_log("schemas", tier.clock().steady_ms())
+            && tier.metrics.should_log("schemas", tier.clock().monotonic_ms())
         {
             klamm_base::warn!(%error, "cannot save the schemas to tiered storage before a segment");
         }

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 
 use super::plan::Plan;
 use super::view::View;
+use klamm_base::clock::MonotonicMs;
 use klamm_base::metrics::Sheet;
 use klamm_base::metrics::table::{self, Metric};
 use klamm_base::types::TopicIdPartition;
@@ -61,7 +62,7 @@ struct State {
     gauges: HashMap<TopicIdPartition, (Arc<str>, [u64; GAUGES.len()])>,
     failures: HashSet<TopicIdPartition>,
     /// When each kind of failure was last logged.
-    logged_ms: HashMap<&'static str, i64>,
+    logged_ms: HashMap<&'static str, MonotonicMs>,
 }
 
 impl Metrics {
@@ -108,9 +109,9 @@ impl Metrics {
     }
 
     /// True at most once a minute for each kind of failure, however many partitions have it.
-    pub fn should_log(&self, kind: &'static str, now_ms: i64) -> bool {
+    pub fn should_log(&self, kind: &'static str, now_ms: MonotonicMs) -> bool {
         let mut state = self.0.lock();
-        let is_due = state.logged_ms.get(kind).is_none_or(|last_ms| now_ms - last_ms >= LOG_INTERVAL_MS);
+        let is_due = state.logged_ms.get(kind).is_none_or(|last_ms| now_ms - *last_ms >= LOG_INTERVAL_MS);
         if is_due {
             state.logged_ms.insert(kind, now_ms);
         }

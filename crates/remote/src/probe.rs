@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::tier::Tier;
 use super::{RemoteError, RemoteStorage};
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::kafka_id;
 
 /// Directory of the probes. Each broker has one name, so that a store that refuses deletions does not collect them.
@@ -99,7 +100,7 @@ impl RemoteStorage {
             let flaw = self.probe().await.err();
             let pause_ms =
                 flaw.map_or(INTERVAL_MS, |flaw| if flaw.is_blocking { RETRY_MS } else { LATER_MS });
-            clock.sleep_until(clock.steady_ms() + pause_ms).await;
+            clock.sleep_for(pause_ms).await;
         }
     }
 }

@@ -8,11 +8,12 @@ use super::RemoteError;
 use super::bucket::Found;
 use super::copy::{Attempt, SegmentCopy};
 use super::metrics::Counter;
-use super::orphans::{Cutoff, sweep};
+use super::orphans::{Cutoff, delete_orphans};
 use super::plan::{Limits, Plan, Policy, Situation, is_abandoned, plan};
 use super::segment::{Event, Segment, State};
 use super::tier::{Tier, key_of};
 use super::view::View;
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::{Offset, TimestampMs, TopicIdPartition};
 use klamm_log::{Ops, Partition, Reason, TierState};
 use klamm_storage::Durability;
@@ -43,7 +44,7 @@ struct Failures {
 impl Round<'_> {
     pub async fn run(&self, attempt: &mut Attempt) -> Result<(), RemoteError> {
         let Self { tier, log, producer_expiration_ms, .. } = *self;
-        let began_ms = tier.clock().steady_ms();
+        let began_ms = tier.clock().monotonic_ms();
         if log.is_leader() {
             tier.orphans.track(log.topic(), key_of(log));
         }
@@ -60,7 +61,7 @@ impl Round<'_> {
                 policy: self.policy(),
                 is_leader,
                 node: tier.node,
-                now_ms: self.now_ms + (tier.clock().steady_ms() - began_ms),
+                now_ms: self.now_ms + (tier.clock().monotonic_ms() - began_ms),
                 pending: attempt.pending.as_ref().map(|(segment, _)| segment.id),
             });
             if plan.copied_end.is_some() {
@@ -82,7 +83,7 @@ impl Round<'_> {
             } else {
                 let mut is_idle = true;
                 if !plan.release.is_empty() && failures.release.is_none() {
-                    let released = self.release(&state, &plan.release).await;
+                    let released = self.delete_local_copies(&state, &plan.release).await;
                     (failures.release, is_idle) = (released.map(|new| view = new).err(), false);
                 }
                 if !plan.delete.is_empty() && failures.delete.is_none() {
@@ -120,13 +121,17 @@ impl Round<'_> {
         let cutoff = Cutoff { log_start, written_ms };
         // A broker that has copied nothing must not choose the cluster's location.
         if tier.orphans.is_due(key_of(log), cutoff) && tier.has_location().await? {
-            Box::pin(sweep(tier, log.topic(), key_of(log), view, cutoff)).await?;
+            Box::pin(delete_orphans(tier, log.topic(), key_of(log), view, cutoff)).await?;
         }
         Ok(())
     }
 
     /// Deletes the local records of the first segments that this broker finds in its bucket.
-    async fn release(&self, state: &TierState, segments: &[Arc<Segment>]) -> Result<View, RemoteError> {
+    async fn delete_local_copies(
+        &self,
+        state: &TierState,
+        segments: &[Arc<Segment>],
+    ) -> Result<View, RemoteError> {
         let Self { tier, log, .. } = *self;
         let (mut confirmed, mut result) = (Vec::new(), Ok(()));
         for segment in segments.iter().take(STEP_SEGMENTS) {
@@ -254,7 +259,7 @@ pub(crate) async fn purge(
     reason: Reason,
 ) -> Result<(), RemoteError> {
     // First, as only the known segments make another process continue after a crash.
-    Box::pin(sweep(tier, topic, partition, &tier.view(partition).await?, Cutoff::ALL)).await?;
+    Box::pin(delete_orphans(tier, topic, partition, &tier.view(partition).await?, Cutoff::ALL)).await?;
     while !segments.is_empty() {
         let view = delete(tier, partition, &segments, reason).await?;
         segments = segments.iter().filter_map(|segment| view.get(segment.id).cloned()).collect();

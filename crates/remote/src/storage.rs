@@ -18,7 +18,7 @@ use super::probe::Flaw;
 use super::read::{Reader, Windows};
 use super::snapshot;
 use super::tier::Tier;
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::error::ApiError;
 use klamm_base::metrics::{Sheet, table};
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
@@ -61,7 +61,7 @@ pub struct RemoteStorage {
     pub(crate) wake: Notify,
     /// Downloads may start on threads of the blocking pool, or of none.
     pub(crate) runtime: Handle,
-    pub(crate) started_ms: i64,
+    pub(crate) started_ms: MonotonicMs,
     searches: tokio::sync::Semaphore,
     is_running: AtomicBool,
 }
@@ -73,7 +73,7 @@ impl RemoteStorage {
         let journal = Arc::new(TopicJournal::new(Arc::clone(&host), settings));
         let tier = Tier::new(bucket, journal.clone(), Arc::clone(&host.logs), &host.metadata.broker_config());
         let storage = Arc::new(Self {
-            started_ms: host.clock.steady_ms(),
+            started_ms: host.clock.monotonic_ms(),
             host,
             journal,
             tier,
@@ -193,7 +193,7 @@ impl RemoteLog for RemoteStorage {
             let _turn = self.searches.acquire().await.ok();
             let found = async { Reader::new(&self.tier, &log).await?.search(target, end).await }.await;
             if let Err(error) = &found
-                && self.tier.metrics.should_log("search", self.host.clock.steady_ms())
+                && self.tier.metrics.should_log("search", self.host.clock.monotonic_ms())
             {
                 klamm_base::warn!(partition = log.name(), %error, "cannot search tiered storage");
             }

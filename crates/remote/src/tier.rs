@@ -16,7 +16,7 @@ use super::metrics::Metrics;
 use super::orphans::Orphans;
 use super::segment::Segment;
 use super::view::View;
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_base::types::{NodeId, TopicIdPartition, kafka_id};
 use klamm_config::BrokerConfig;
 use klamm_log::{LogManager, Partition, Permit, Reason, Removed};
@@ -115,7 +115,7 @@ impl Tier {
     /// Waits until a quota allows more bytes.
     pub async fn throttle(&self, quota: &ReplicationQuota) {
         while quota.is_exceeded(self.clock().steady_ms()) {
-            self.clock().sleep_until(self.clock().steady_ms() + THROTTLE_MS).await;
+            self.clock().sleep_for(THROTTLE_MS).await;
         }
     }
 

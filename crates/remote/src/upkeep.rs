@@ -13,6 +13,7 @@ use super::replica::{Round, abandoned, purge, retire};
 use super::tier::key_of;
 use super::view::View;
 use super::{RemoteError, RemoteStorage};
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::{TimestampMs, TopicIdPartition};
 use klamm_log::{Partition, Reason, RetentionClock};
 use klamm_metadata::Image;
@@ -42,7 +43,7 @@ impl RemoteStorage {
         let (clock, story) = (&self.host.clock, self.host.logs.clock());
         let mut retention = RetentionClock::new(story);
         // Time for retention, and when it was read. A jump of the clock is ignored until the reading after the next.
-        let mut reading = (story.now_ms(), story.steady_ms());
+        let mut reading = (story.now_ms(), story.monotonic_ms());
         let mut running = FuturesUnordered::new();
         // `None` while the partition's round runs.
         let mut attempts = HashMap::<TopicIdPartition, Option<Attempt>>::new();
@@ -56,12 +57,12 @@ impl RemoteStorage {
             attempts.retain(|key, attempt| attempt.is_none() || jobs.contains_key(key));
             self.tier.orphans.retain(|key| jobs.contains_key(key));
             self.tier.metrics.retain(|key| jobs.contains_key(key), |topic| image.topics.get(topic).is_some());
-            self.windows.lock().expire(clock.steady_ms());
+            self.windows.lock().expire(clock.monotonic_ms());
             let created = if jobs.is_empty() { Ok(()) } else { self.journal.create().await };
-            if story.steady_ms() - reading.1 >= config.log_retention_check_interval_ms {
-                reading = (retention.now_ms(story), story.steady_ms());
+            if story.monotonic_ms() - reading.1 >= config.log_retention_check_interval_ms {
+                reading = (retention.now_ms(story), story.monotonic_ms());
             }
-            let now_ms = story.now_ms().min(reading.0 + (story.steady_ms() - reading.1));
+            let now_ms = story.now_ms().min(reading.0 + (story.monotonic_ms() - reading.1));
             let current = Arc::new(CurrentImage::new());
             // Objects of a topic that is disabled are deleted without waiting for the interval.
             let tiered: Vec<_> = image.topics.iter().filter(|topic| image.is_tiered(&topic.name)).collect();
@@ -87,11 +88,11 @@ impl RemoteStorage {
                 running.push(async move { (key, AbortOnDropHandle::new(task).await.unwrap_or_default()) });
             }
             let interval_ms = config.number("remote.log.manager.task.interval.ms").unwrap_or(PAUSE_MS_MIN);
-            let began_ms = clock.steady_ms();
+            let began_ms = clock.monotonic_ms();
             let mut pause = std::pin::pin!(async {
-                clock.sleep_until(began_ms + interval_ms.min(PAUSE_MS_MIN)).await;
+                clock.sleep_to(began_ms + interval_ms.min(PAUSE_MS_MIN)).await;
                 tokio::select! {
-                    () = clock.sleep_until(began_ms.saturating_add(interval_ms)) => {}
+                    () = clock.sleep_to(began_ms + interval_ms) => {}
                     () = self.wake.notified() => {}
                     true = self.host.metadata.wait_until(clock, i32::MAX.into(), is_disabled) => {}
                 }
@@ -154,7 +155,7 @@ impl RemoteStorage {
                 let config = self.host.metadata.broker_config();
                 let producer_expiration_ms = config.producer_id_expiration_ms.into();
                 let expires =
-                    self.host.clock.steady_ms() - self.started_ms >= config.log_initial_task_delay_ms;
+                    self.host.clock.monotonic_ms() - self.started_ms >= config.log_initial_task_delay_ms;
                 Round { tier, log, now_ms, expires, producer_expiration_ms }.run(attempt).await
             }
             Job::Disabled(log, view) => {
@@ -183,7 +184,7 @@ impl RemoteStorage {
         };
         let metrics = &self.tier.metrics;
         if let Err(error) = &result
-            && metrics.should_log("upkeep", self.host.clock.steady_ms())
+            && metrics.should_log("upkeep", self.host.clock.monotonic_ms())
         {
             klamm_base::warn!(partition, %error, "tiered storage fails, so records stay on the local disk");
         }

@@ -18,6 +18,7 @@ use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
 use super::fetcher::{Environment, holds_state};
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicIdPartition};
 use klamm_client::ControllerChannel;
@@ -241,7 +242,7 @@ impl Directories {
                 pause_ms = RETRY_MS;
             } else {
                 let clock = &environment.clock;
-                clock.sleep_until(clock.steady_ms() + pause_ms).await;
+                clock.sleep_for(pause_ms).await;
                 pause_ms = (2 * pause_ms).min(RETRY_MAX_MS);
             }
         }

@@ -1,6 +1,8 @@
 //! Errors that keep a follower from replicating. Most end within seconds, when a new leader has taken over or the
 //! metadata has arrived, so only those that last are reported.
 
+use klamm_base::clock::MonotonicMs;
+
 /// Time after which an error is reported: longer than a failover with default settings.
 pub(crate) const LASTING_MS: i64 = 10_000;
 /// Interval in which it is reported again.
@@ -12,14 +14,14 @@ pub(crate) struct Errors(Option<Series>);
 
 #[derive(Debug)]
 struct Series {
-    since_ms: i64,
-    report_at_ms: i64,
+    since_ms: MonotonicMs,
+    report_at_ms: MonotonicMs,
     last: String,
 }
 
 impl Errors {
     /// Records an error. One that follows another continues its series, whatever its kind.
-    pub fn record(&mut self, now_ms: i64, error: impl ToString) {
+    pub fn record(&mut self, now_ms: MonotonicMs, error: impl ToString) {
         let first = || Series { since_ms: now_ms, report_at_ms: now_ms + LASTING_MS, last: String::new() };
         self.0.get_or_insert_with(first).last = error.to_string();
     }
@@ -29,17 +31,17 @@ impl Errors {
         self.0 = None;
     }
 
-    pub(crate) fn is_lasting(&self, now_ms: i64) -> bool {
+    pub(crate) fn is_lasting(&self, now_ms: MonotonicMs) -> bool {
         self.0.as_ref().is_some_and(|series| now_ms - series.since_ms >= LASTING_MS)
     }
 
     /// Time of the next report.
-    pub(crate) fn report_at_ms(&self) -> Option<i64> {
+    pub(crate) fn report_at_ms(&self) -> Option<MonotonicMs> {
         self.0.as_ref().map(|series| series.report_at_ms)
     }
 
     /// Returns the last error if a report is due.
-    pub(crate) fn take_report(&mut self, now_ms: i64) -> Option<&str> {
+    pub(crate) fn take_report(&mut self, now_ms: MonotonicMs) -> Option<&str> {
         let series = self.0.as_mut().filter(|series| now_ms >= series.report_at_ms)?;
         series.report_at_ms = now_ms + REPORT_INTERVAL_MS;
         Some(&series.last)
@@ -53,18 +55,18 @@ mod tests {
     #[test]
     fn errors_are_reported_while_they_last() {
         let mut errors = Errors::default();
-        errors.record(0, "transient");
+        errors.record(MonotonicMs::new(0), "transient");
         errors.clear();
-        errors.record(5_000, "first");
-        errors.record(14_000, "second");
-        assert!(!errors.is_lasting(14_999));
-        assert_eq!(errors.take_report(14_999), None);
-        assert_eq!(errors.take_report(15_000), Some("second"));
-        assert_eq!(errors.take_report(74_999), None);
-        assert!(errors.is_lasting(74_999));
-        assert_eq!(errors.take_report(75_000), Some("second"));
+        errors.record(MonotonicMs::new(5_000), "first");
+        errors.record(MonotonicMs::new(14_000), "second");
+        assert!(!errors.is_lasting(MonotonicMs::new(14_999)));
+        assert_eq!(errors.take_report(MonotonicMs::new(14_999)), None);
+        assert_eq!(errors.take_report(MonotonicMs::new(15_000)), Some("second"));
+        assert_eq!(errors.take_report(MonotonicMs::new(74_999)), None);
+        assert!(errors.is_lasting(MonotonicMs::new(74_999)));
+        assert_eq!(errors.take_report(MonotonicMs::new(75_000)), Some("second"));
         errors.clear();
-        assert!(!errors.is_lasting(200_000));
+        assert!(!errors.is_lasting(MonotonicMs::new(200_000)));
         assert_eq!(errors.report_at_ms(), None);
     }
 }

@@ -18,7 +18,7 @@ use super::follower::{FetchFrom, Fetched, Follower, FollowerLog, LeaderRequest, 
 use super::leader::{self, FetchAnswer, FetchLimits, FetchedPartition, OffsetsRequest, Requester};
 use super::replica_throttle::{ReplicationQuota, is_listed};
 use super::session::{FetchSession, SessionPartition};
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode, name};
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicIdPartition};
 use klamm_client::security::PeerSecurity;
@@ -202,7 +202,7 @@ impl Fetcher {
                 Ok(_) => follower.log_changed(&PartitionLog(&log)),
                 Err(error) => {
                     klamm_base::error!(partition = log.name(), %error, "cannot truncate log");
-                    errors.record(self.environment.clock.steady_ms(), error);
+                    errors.record(self.environment.clock.monotonic_ms(), error);
                     follower.fail();
                 }
             }
@@ -231,7 +231,7 @@ impl Fetcher {
 
     /// Calls `visit` for every partition with its lag, and whether it has stopped or has a lasting error.
     pub(crate) fn visit(&self, mut visit: impl FnMut(&Partition, Option<i64>, bool)) {
-        let now_ms = self.environment.clock.steady_ms();
+        let now_ms = self.environment.clock.monotonic_ms();
         for FollowedPartition { log, follower, errors, .. } in self.partitions.lock().by_key.values() {
             visit(log, follower.lag(), follower.is_failed() || errors.is_lasting(now_ms));
         }
@@ -259,7 +259,7 @@ impl Fetcher {
             let _ = health.wait_for(can_store).await;
             return;
         }
-        let now_ms = environment.clock.steady_ms();
+        let now_ms = environment.clock.monotonic_ms();
         let prepared = self.prepare(state, now_ms);
         if prepared.has_unflushed {
             // Records have to be stored before a fetch offset confirms them.
@@ -268,11 +268,11 @@ impl Fetcher {
                 klamm_base::debug!(%error, "cannot flush store before the fetch");
                 self.partitions.lock().has_unflushed = true;
                 self.record_for_all(&error.to_string());
-                environment.clock.sleep_until(now_ms + environment.backoff_ms()).await;
+                environment.clock.sleep_to(now_ms + environment.backoff_ms()).await;
                 return;
             }
             // Some records may have been lost with the failure, so all fetch offsets are computed again.
-            state.refresh_ms = i64::MIN;
+            state.refresh_ms = MonotonicMs::MIN;
             return;
         }
         if !prepared.offsets_requests.is_empty() {
@@ -280,10 +280,10 @@ impl Fetcher {
             return;
         }
         if state.session.is_empty() {
-            let next_ms = state.delayed.first().map_or(i64::MAX, |(at_ms, _)| *at_ms);
+            let next_ms = state.delayed.first().map_or(MonotonicMs::MAX, |(at_ms, _)| *at_ms);
             tokio::select! {
                 () = self.changed.notified() => {}
-                () = environment.clock.sleep_until(next_ms) => {}
+                () = environment.clock.sleep_to(next_ms) => {}
             }
             return;
         }
@@ -308,7 +308,7 @@ impl Fetcher {
     }
 
     /// Updates the session to the present fetch positions.
-    fn prepare(&self, state: &mut FetcherState, now_ms: i64) -> Prepared {
+    fn prepare(&self, state: &mut FetcherState, now_ms: MonotonicMs) -> Prepared {
         let mut partitions = self.partitions.lock();
         state.to_check.append(&mut partitions.to_check);
         while let Some((at_ms, key)) = state.delayed.first().copied().filter(|(at_ms, _)| *at_ms <= now_ms) {
@@ -332,11 +332,11 @@ impl Fetcher {
             }
             let environment = &self.environment;
             follower.reconcile(&PartitionLog(log));
-            match follower.next_request(now_ms) {
+            match follower.next_request(now_ms.get()) {
                 Some(LeaderRequest::Fetch(_))
                     if !follower.is_in_sync()
                         && environment.is_throttled(log)
-                        && environment.fetched.is_exceeded(now_ms) =>
+                        && environment.fetched.is_exceeded(now_ms.get()) =>
                 {
                     state.session.remove(&key);
                     state.delayed.insert((now_ms + THROTTLE_MS, key));
@@ -363,7 +363,7 @@ impl Fetcher {
                 }
                 None => {
                     state.session.remove(&key);
-                    let next_ms = follower.not_before_ms().or(errors.report_at_ms());
+                    let next_ms = follower.not_before_ms().map(MonotonicMs::new).or(errors.report_at_ms());
                     state.delayed.extend(next_ms.map(|at_ms| (at_ms, key)));
                 }
             }
@@ -430,7 +430,7 @@ impl Fetcher {
         appends: &mut Vec<Appending>,
         truncations: &mut Vec<(TopicIdPartition, LeaderEpoch, LogChange)>,
     ) {
-        let (now_ms, backoff_ms) = (self.environment.clock.steady_ms(), self.environment.backoff_ms());
+        let (now_ms, backoff_ms) = (self.environment.clock.monotonic_ms(), self.environment.backoff_ms());
         let mut partitions = self.partitions.lock();
         for answer in answers {
             let key = answer.key;
@@ -446,11 +446,11 @@ impl Fetcher {
                 }
             }
             let view = PartitionLog(&followed.log);
-            match followed.follower.fetched(asked, answer.fetched, &view, now_ms, backoff_ms) {
+            match followed.follower.fetched(asked, answer.fetched, &view, now_ms.get(), backoff_ms) {
                 LogChange::Nothing => {}
                 LogChange::Append => {
                     if self.environment.is_throttled(&followed.log) {
-                        self.environment.fetched.record(answer.records.len() as u64, now_ms);
+                        self.environment.fetched.record(answer.records.len() as u64, now_ms.get());
                     }
                     appends.extend(followed.append(answer, asked, now_ms, backoff_ms));
                 }
@@ -463,7 +463,12 @@ impl Fetcher {
 
     /// Continues a log after the records that its leader has moved to tiered storage (`TierStateMachine`). The other
     /// partitions do not wait for that.
-    fn skip_tiered(self: &Arc<Self>, key: TopicIdPartition, followed: &mut FollowedPartition, now_ms: i64) {
+    fn skip_tiered(
+        self: &Arc<Self>,
+        key: TopicIdPartition,
+        followed: &mut FollowedPartition,
+        now_ms: MonotonicMs,
+    ) {
         if followed.tiered_load.as_ref().is_some_and(|task| !task.is_finished()) {
             return;
         }
@@ -492,7 +497,7 @@ impl Fetcher {
         asked: (LeaderEpoch, Offset),
         start: Result<RemoteStart, ApiError>,
     ) {
-        let now_ms = self.environment.clock.steady_ms();
+        let now_ms = self.environment.clock.monotonic_ms();
         let mut partitions = self.partitions.lock();
         let Some(FollowedPartition { log, follower, errors, .. }) = partitions.by_key.get_mut(&key) else {
             return;
@@ -504,7 +509,7 @@ impl Fetcher {
             return errors.record(now_ms, error);
         }
         follower.log_changed(&PartitionLog(log));
-        follower.back_off(now_ms, 0);
+        follower.back_off(now_ms.get(), 0);
         partitions.to_check.push(key);
         self.changed.notify_one();
     }
@@ -541,9 +546,9 @@ impl Fetcher {
                 followed.follower.log_changed(&PartitionLog(&followed.log));
                 if let Err(error) = change {
                     klamm_base::error!(partition = followed.log.name(), %error, "cannot truncate log");
-                    let now_ms = fetcher.environment.clock.steady_ms();
+                    let now_ms = fetcher.environment.clock.monotonic_ms();
                     followed.errors.record(now_ms, error);
-                    followed.follower.back_off(now_ms, backoff_ms);
+                    followed.follower.back_off(now_ms.get(), backoff_ms);
                 }
             }
         });
@@ -571,7 +576,7 @@ impl Fetcher {
                 return;
             }
         };
-        let (now_ms, backoff_ms) = (environment.clock.steady_ms(), environment.backoff_ms());
+        let (now_ms, backoff_ms) = (environment.clock.monotonic_ms(), environment.backoff_ms());
         let mut truncations = Vec::new();
         {
             let mut partitions = self.partitions.lock();
@@ -586,7 +591,13 @@ impl Fetcher {
                 if let Err(code) = answer {
                     errors.record(now_ms, name(code));
                 }
-                match follower.leader_offsets(*leader_epoch, answer, &PartitionLog(log), now_ms, backoff_ms) {
+                match follower.leader_offsets(
+                    *leader_epoch,
+                    answer,
+                    &PartitionLog(log),
+                    now_ms.get(),
+                    backoff_ms,
+                ) {
                     LogChange::Nothing | LogChange::Append => {}
                     change @ (LogChange::Truncate(_) | LogChange::ResetTo(_)) => {
                         truncations.push((*key, *leader_epoch, change))
@@ -601,13 +612,13 @@ impl Fetcher {
 
     /// Restarts the replication of a log whose records could not be stored.
     fn restart(&self, key: TopicIdPartition, leader_epoch: LeaderEpoch, error: &str) {
-        let now_ms = self.environment.clock.steady_ms();
+        let now_ms = self.environment.clock.monotonic_ms();
         let mut partitions = self.partitions.lock();
         if let Some(FollowedPartition { log, follower, errors, .. }) = partitions.by_key.get_mut(&key)
             && follower.leader_epoch() == leader_epoch
         {
             follower.log_changed(&PartitionLog(log));
-            follower.back_off(now_ms, self.environment.backoff_ms());
+            follower.back_off(now_ms.get(), self.environment.backoff_ms());
             errors.record(now_ms, error);
             // The log end offset is unknown until the store works again.
             partitions.has_unflushed = true;
@@ -615,16 +626,16 @@ impl Fetcher {
     }
 
     fn record_for_all(&self, error: &str) {
-        let now_ms = self.environment.clock.steady_ms();
+        let now_ms = self.environment.clock.monotonic_ms();
         self.partitions.lock().by_key.values_mut().for_each(|followed| followed.errors.record(now_ms, error));
     }
 
     fn back_off_all(&self, state: &mut FetcherState, error: &str) {
-        let now_ms = self.environment.clock.steady_ms();
+        let now_ms = self.environment.clock.monotonic_ms();
         let mut partitions = self.partitions.lock();
         for (key, followed) in &mut partitions.by_key {
-            if followed.follower.next_request(now_ms).is_some() {
-                followed.follower.back_off(now_ms, self.environment.backoff_ms());
+            if followed.follower.next_request(now_ms.get()).is_some() {
+                followed.follower.back_off(now_ms.get(), self.environment.backoff_ms());
                 followed.errors.record(now_ms, error);
                 state.to_check.push(*key);
             }
@@ -639,9 +650,9 @@ struct FetcherState {
     /// Partitions to check before the next fetch.
     to_check: Vec<TopicIdPartition>,
     /// Partitions that back off, by the end of their wait.
-    delayed: BTreeSet<(i64, TopicIdPartition)>,
+    delayed: BTreeSet<(MonotonicMs, TopicIdPartition)>,
     /// Next time at which all partitions are checked.
-    refresh_ms: i64,
+    refresh_ms: MonotonicMs,
 }
 
 struct Prepared {
@@ -662,7 +673,7 @@ impl FollowedPartition {
         &mut self,
         answer: FetchedPartition,
         asked: FetchFrom,
-        now_ms: i64,
+        now_ms: MonotonicMs,
         backoff_ms: i64,
     ) -> Option<Appending> {
         let FetchedPartition { key, records, high_watermark, log_start, .. } = answer;
@@ -673,7 +684,7 @@ impl FollowedPartition {
                 self.follower.appended(self.log.offsets().log_end, self.log.latest_epoch(), high_watermark);
                 if has_records && pending.is_none() {
                     // The records have an epoch that the metadata here does not contain yet.
-                    self.follower.back_off(now_ms, backoff_ms);
+                    self.follower.back_off(now_ms.get(), backoff_ms);
                     self.errors.record(now_ms, "the records have an unknown leader epoch");
                 } else if pending.is_none() {
                     self.errors.clear();
@@ -684,7 +695,7 @@ impl FollowedPartition {
                 let message = error.message.as_deref().unwrap_or_default();
                 klamm_base::warn!(partition = self.log.name(), code = %error.code, message, "cannot append fetched records");
                 self.follower.log_changed(&PartitionLog(&self.log));
-                self.follower.back_off(now_ms, backoff_ms);
+                self.follower.back_off(now_ms.get(), backoff_ms);
                 self.errors.record(now_ms, format!("{}: {message}", name(error.code)));
                 None
             }
@@ -766,6 +777,6 @@ mod tests {
             follower.fetched(from, Fetched::Error(ErrorCode::OffsetOutOfRange), &PartitionLog(&log), 0, 0);
         }
         let mut state = FetcherState { to_check: vec![key, key], ..FetcherState::default() };
-        assert_eq!(fetcher.prepare(&mut state, 0).offsets_requests.len(), 1);
+        assert_eq!(fetcher.prepare(&mut state, MonotonicMs::new(0)).offsets_requests.len(), 1);
     }
 }

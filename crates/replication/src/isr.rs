@@ -8,6 +8,7 @@ use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionDa
 use uuid::Uuid;
 
 use super::fetcher::Environment;
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicIdPartition};
 use klamm_client::ControllerChannel;
@@ -30,23 +31,23 @@ pub async fn run(environment: Arc<Environment>, channel: Arc<ControllerChannel>)
     let clock = &environment.clock;
     // Half of the allowed lag, so that a follower that stopped fetching leaves the ISR soon after it.
     let sweep_interval_ms = (environment.config.replica_lag_time_max_ms / 2).max(1);
-    let mut sweep_ms = clock.steady_ms() + sweep_interval_ms;
+    let mut sweep_ms = clock.monotonic_ms() + sweep_interval_ms;
     let mut pending: BTreeMap<TopicIdPartition, PendingChange> = BTreeMap::new();
-    let (mut retry_ms, mut pause_ms) = (i64::MAX, RETRY_MS);
+    let (mut retry_ms, mut pause_ms) = (MonotonicMs::MAX, RETRY_MS);
     loop {
         let candidates = tokio::select! {
             joins = environment.logs.isr_candidates() => joins,
-            () = clock.sleep_until(sweep_ms) => {
-                sweep_ms = clock.steady_ms() + sweep_interval_ms;
+            () = clock.sleep_to(sweep_ms) => {
+                sweep_ms = clock.monotonic_ms() + sweep_interval_ms;
                 environment.logs.all()
             }
-            () = clock.sleep_until(retry_ms) => Vec::new(),
+            () = clock.sleep_to(retry_ms) => Vec::new(),
         };
         collect(&mut pending, candidates);
-        retry_ms = i64::MAX;
+        retry_ms = MonotonicMs::MAX;
         while !pending.is_empty() {
             if send(&environment, &channel, &mut pending).await {
-                retry_ms = clock.steady_ms() + pause_ms;
+                retry_ms = clock.monotonic_ms() + pause_ms;
                 pause_ms = (2 * pause_ms).min(RETRY_MAX_MS);
                 break;
             }

@@ -15,7 +15,7 @@ use super::fetcher::{Environment, Fetcher};
 use super::isr;
 use super::recovery_task::RecoveryTask;
 use super::replica_throttle::{ReplicationQuota, Windows, is_listed};
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_base::types::{LeaderEpoch, NodeId, TopicIdPartition};
 use klamm_client::security::PeerSecurity;
 use klamm_client::{Address, ControllerChannel};
@@ -335,6 +335,6 @@ impl ReplicaListener for ReplicaManager {
         }
         drop(state);
         self.directories.update(image, topics);
-        self.recoveries.update(image, topics, self.environment.clock.steady_ms());
+        self.recoveries.update(image, topics, self.environment.clock.monotonic_ms());
     }
 }

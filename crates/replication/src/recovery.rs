@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
+use klamm_base::clock::MonotonicMs;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicIdPartition};
 use klamm_log::{ANY_BROKER_EPOCH, ReplicaFetch};
@@ -68,7 +69,7 @@ pub struct Outcome {
 #[derive(Clone, Copy, Debug)]
 struct Recovery {
     leader_epoch: LeaderEpoch,
-    elected_ms: i64,
+    elected_ms: MonotonicMs,
     /// True if a replica is gone and all others were there, so that the election needed no consent.
     is_of_survivors: bool,
     /// True once the controller has accepted a request.
@@ -96,7 +97,7 @@ impl Recoveries {
     }
 
     /// Applies the changed topics of an image that contains the registration of this process; all topics at first.
-    pub fn update(&mut self, image: &Image, topics: &BTreeSet<Uuid>, now_ms: i64) {
+    pub fn update(&mut self, image: &Image, topics: &BTreeSet<Uuid>, now_ms: MonotonicMs) {
         let node_id = self.node_id;
         let is_first = !std::mem::replace(&mut self.is_registered, true);
         self.open.retain(|key, recovery| {
@@ -151,7 +152,13 @@ impl Recoveries {
     }
 
     /// Returns the next step for a partition in the last image; `None` if there is nothing left to do.
-    pub fn step(&self, image: &Image, key: TopicIdPartition, logs: Logs<'_>, now_ms: i64) -> Option<Step> {
+    pub fn step(
+        &self,
+        image: &Image,
+        key: TopicIdPartition,
+        logs: Logs<'_>,
+        now_ms: MonotonicMs,
+    ) -> Option<Step> {
         let (recovery, partition) = (self.open.get(&key)?, partition_of(image, key)?);
         if recovery.is_over {
             return None;

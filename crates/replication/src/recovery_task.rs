@@ -11,6 +11,7 @@ use uuid::Uuid;
 use super::fetcher::Environment;
 use super::isr::alter_partition_request;
 use super::recovery::{ABSENT_WAIT_MS, LogEnd, Logs, Outcome, Recoveries, Step, partition_of};
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicIdPartition};
 use klamm_client::ControllerChannel;
@@ -57,7 +58,7 @@ impl RecoveryTask {
     }
 
     /// Applies an image, after the logs have got their roles.
-    pub fn update(&self, image: &Image, topics: &BTreeSet<Uuid>, now_ms: i64) {
+    pub fn update(&self, image: &Image, topics: &BTreeSet<Uuid>, now_ms: MonotonicMs) {
         let mut state = self.state.lock();
         state.0.update(image, topics, now_ms);
         state.1 = image.clone();
@@ -69,7 +70,7 @@ impl RecoveryTask {
         let clock = &environment.clock;
         let mut warn_at_ms = None;
         loop {
-            let now_ms = clock.steady_ms();
+            let now_ms = clock.monotonic_ms();
             let Round { endings, waiting, awaited } = self.check(environment, now_ms);
             if waiting == 0 {
                 warn_at_ms = None;
@@ -86,12 +87,12 @@ impl RecoveryTask {
                 self.changed.notified().await;
             } else {
                 let is_done = endings.is_empty() || self.send(environment, channel, endings).await;
-                clock.sleep_until(clock.steady_ms() + if is_done { CHECK_MS } else { RETRY_MS }).await;
+                clock.sleep_for(if is_done { CHECK_MS } else { RETRY_MS }).await;
             }
         }
     }
 
-    fn check(&self, environment: &Environment, now_ms: i64) -> Round {
+    fn check(&self, environment: &Environment, now_ms: MonotonicMs) -> Round {
         let mut round = Round::default();
         let (recoveries, image) = &*self.state.lock();
         for key in recoveries.partitions() {

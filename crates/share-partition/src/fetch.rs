@@ -15,6 +15,7 @@ use super::in_flight::{AcquireMode, AcquireRequest, Acquired, AcquiredRange, Fet
 use super::leader::{FetchLock, FetchLockResult, ShareGroupSettings, SharePartitionLeader};
 use super::manager::SharePartitionManager;
 use super::sessions::{ShareMember, TopicIdPartition};
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::metrics::ShareGroupCounts;
 use klamm_base::types::Offset;
@@ -92,7 +93,7 @@ struct AttemptParameters<'a> {
     notify: &'a Arc<Notify>,
     counts: &'a ShareGroupCounts,
     /// Start of the wait for a readable partition.
-    since_ms: &'a mut i64,
+    since_ms: &'a mut MonotonicMs,
     is_last: bool,
 }
 
@@ -133,12 +134,12 @@ impl SharePartitionManager {
         let clock = &self.shared.clock;
         let notify = Arc::new(Notify::new());
         let watch = Arc::new(Watch::default());
-        let deadline = clock.steady_ms().saturating_add(fetch.wait_ms_max.max(0));
-        let mut deadline = std::pin::pin!(clock.sleep_until(deadline));
+        let deadline = clock.monotonic_ms() + fetch.wait_ms_max.max(0);
+        let mut deadline = std::pin::pin!(clock.sleep_to(deadline));
         let mut is_last = fetch.wait_ms_max <= 0;
         let mut is_watching = false;
         let counts = self.shared.metrics.group(&fetch.member.group_id);
-        let mut since_ms = clock.steady_ms();
+        let mut since_ms = clock.monotonic_ms();
         loop {
             for leader in leaders.iter_mut().filter(|leader| leader.is_outdated()) {
                 *leader = self.leader_for(&fetch.member.group_id, &Arc::clone(&leader.log));
@@ -196,7 +197,7 @@ impl SharePartitionManager {
             }
         }
         if is_last || !readable.is_empty() {
-            let now_ms = self.shared.clock.steady_ms();
+            let now_ms = self.shared.clock.monotonic_ms();
             counts.acquired(now_ms - std::mem::replace(since_ms, now_ms));
         }
         let bytes = self.read(&mut readable, fetch.bytes_max, settings).await;

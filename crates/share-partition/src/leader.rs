@@ -16,8 +16,8 @@ use super::in_flight::{
     Acknowledgement, AcquireRequest, Acquired, DeadLetters, FetchedBatch, Limits, SharePartitionState, Write,
 };
 use super::persister::Persister;
-use klamm_base::clock::Clock;
 use klamm_base::clock::StoryClock;
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::metrics::{InFlightCounts, ShareMetrics, SharePartitionCounts};
 use klamm_base::types::{LeaderEpoch, Offset};
@@ -151,7 +151,7 @@ struct Inner {
     /// True while a fetch reads and acquires records. Only one fetch does at a time.
     is_fetching: bool,
     /// End of the last fetch on the monotonic clock.
-    fetched_at_ms: Option<i64>,
+    fetched_at_ms: Option<MonotonicMs>,
     /// Fetches that wait for records of this share partition.
     waiting: Vec<Weak<Notify>>,
     /// Fetches that wait for the end of another fetch.
@@ -168,7 +168,7 @@ struct Inner {
     /// Number of writes to the dead-letter queue in flight.
     dead_letter_writes: usize,
     /// Next wake-up of the timer, if it is running.
-    timer_at_ms: Option<i64>,
+    timer_at_ms: Option<MonotonicMs>,
 }
 
 type Written = oneshot::Sender<Result<(), ApiError>>;
@@ -204,14 +204,14 @@ pub(crate) enum FetchLockResult<'a> {
 /// Exclusive right to read and acquire records of a share partition. Released when dropped.
 pub(crate) struct FetchLock<'a> {
     key: &'a Arc<SharePartitionLeader>,
-    began_ms: i64,
+    began_ms: MonotonicMs,
     /// Time since the last release.
     idle_ms: i64,
 }
 
 impl Drop for FetchLock<'_> {
     fn drop(&mut self) {
-        let now_ms = self.key.shared.clock.steady_ms();
+        let now_ms = self.key.shared.clock.monotonic_ms();
         let refused = {
             let mut inner = self.key.inner.lock();
             inner.is_fetching = false;
@@ -260,7 +260,7 @@ impl SharePartitionLeader {
     }
 
     async fn read_state(self: Arc<Self>) {
-        let began_ms = self.shared.clock.steady_ms();
+        let began_ms = self.shared.clock.monotonic_ms();
         let read = self.shared.state_store.read(self.key.clone(), self.leader_epoch).await;
         let mut stored = Vec::new();
         let loaded = match read.map_err(|error| member_error(&error)) {
@@ -273,7 +273,7 @@ impl SharePartitionLeader {
             }
             Err(error) => Err(error),
         };
-        self.shared.metrics.loaded(self.shared.clock.steady_ms() - began_ms);
+        self.shared.metrics.loaded(self.shared.clock.monotonic_ms() - began_ms);
         let limits = self.shared.configs.of(&self.key.group_id).limits;
         let (waiting, letters) = {
             let mut inner = self.inner.lock();
@@ -454,7 +454,7 @@ impl SharePartitionLeader {
             }
         };
         inner.is_fetching = true;
-        let began_ms = self.shared.clock.steady_ms();
+        let began_ms = self.shared.clock.monotonic_ms();
         let idle_ms = inner.fetched_at_ms.map_or(0, |ended_ms| began_ms - ended_ms);
         drop(inner);
         FetchLockResult::Locked(FetchLock { key: self, began_ms, idle_ms }, offset)
@@ -476,11 +476,11 @@ impl SharePartitionLeader {
         aborted: Option<&[(i64, Offset)]>,
         limits: &Limits,
     ) -> Acquired {
-        let now_ms = self.log.clock().steady_ms();
-        let acquired = self.change(|state| state.acquire(now_ms, request, batches, aborted, limits));
+        let now_ms = self.log.clock().monotonic_ms();
+        let acquired = self.change(|state| state.acquire(now_ms.get(), request, batches, aborted, limits));
         let acquired = acquired.unwrap_or_default();
         if !acquired.ranges.is_empty() {
-            self.set_timer(now_ms.saturating_add(limits.lock_duration_ms));
+            self.set_timer(now_ms + limits.lock_duration_ms);
         }
         acquired
     }
@@ -503,10 +503,10 @@ impl SharePartitionLeader {
         acknowledgements: &[Acknowledgement],
         limits: &Limits,
     ) -> Result<Option<oneshot::Receiver<Result<(), ApiError>>>, ApiError> {
-        let now_ms = self.log.clock().steady_ms();
+        let now_ms = self.log.clock().monotonic_ms();
         let mut inner = self.inner.lock();
         let write = match &mut inner.phase {
-            Phase::Active(state) => state.acknowledge(now_ms, member, acknowledgements, limits)?,
+            Phase::Active(state) => state.acknowledge(now_ms.get(), member, acknowledgements, limits)?,
             Phase::Loading => return Err(ErrorCode::UnknownTopicOrPartition.into()),
             Phase::Closed(error) => return Err(error.clone()),
         };
@@ -518,17 +518,17 @@ impl SharePartitionLeader {
         drop(inner);
         if acknowledgements.iter().any(Acknowledgement::renews) {
             // A renewed lock uses the current duration, and may expire earlier than before.
-            self.set_timer(now_ms.saturating_add(limits.lock_duration_ms));
+            self.set_timer(now_ms + limits.lock_duration_ms);
         }
         Ok(written)
     }
 
     /// Releases the records of a member that left.
     pub fn release(self: &Arc<Self>, member: &str, limits: &Limits) {
-        let now_ms = self.log.clock().steady_ms();
+        let now_ms = self.log.clock().monotonic_ms();
         let mut inner = self.inner.lock();
         if let Phase::Active(state) = &mut inner.phase
-            && let Some(write) = state.release(now_ms, member, limits)
+            && let Some(write) = state.release(now_ms.get(), member, limits)
         {
             self.enqueue(&mut inner, write, None);
         }
@@ -588,18 +588,19 @@ impl SharePartitionLeader {
     }
 
     fn written(self: &Arc<Self>, queue: Vec<(Write, Option<Written>)>, written: &Result<(), ApiError>) {
-        let now_ms = self.log.clock().steady_ms();
+        let now_ms = self.log.clock().monotonic_ms();
         let limits = self.shared.configs.of(&self.key.group_id).limits;
         let (timeout_ms, waiting, letters) = {
             let mut inner = self.inner.lock();
             let Phase::Active(state) = &mut inner.phase else { return };
             let mut letters = Vec::new();
             for (write, _) in &queue {
-                state.completed(now_ms, write.id, written.is_ok());
+                state.completed(now_ms.get(), write.id, written.is_ok());
                 letters.extend(take_dead_letters(state, &write.batches, &limits));
             }
             // Reverted changes leave records locked, so their expiration needs the timer.
-            let timeout_ms = if written.is_ok() { None } else { state.next_timeout_ms() };
+            let timeout_ms =
+                if written.is_ok() { None } else { state.next_timeout_ms().map(MonotonicMs::new) };
             (timeout_ms, inner.waiting.iter().map(Weak::clone).collect::<Vec<_>>(), letters)
         };
         self.send_dead_letters(letters);
@@ -640,7 +641,7 @@ impl SharePartitionLeader {
     }
 
     /// Makes sure that the timer runs at this time or earlier.
-    fn set_timer(self: &Arc<Self>, at_ms: i64) {
+    fn set_timer(self: &Arc<Self>, at_ms: MonotonicMs) {
         let mut inner = self.inner.lock();
         match inner.timer_at_ms {
             Some(timer_at_ms) if timer_at_ms <= at_ms => {}
@@ -658,16 +659,16 @@ impl SharePartitionLeader {
     }
 
     /// Releases records whose lock expired. Returns the next expiration, if any.
-    fn time_out(self: &Arc<Self>) -> Option<i64> {
+    fn time_out(self: &Arc<Self>) -> Option<MonotonicMs> {
         let limits = self.shared.configs.of(&self.key.group_id).limits;
-        let now_ms = self.log.clock().steady_ms();
+        let now_ms = self.log.clock().monotonic_ms();
         let mut inner = self.inner.lock();
         let Phase::Active(state) = &mut inner.phase else {
             inner.timer_at_ms = None;
             return None;
         };
-        let timed_out = state.time_out(now_ms, &limits);
-        let next_ms = state.next_timeout_ms();
+        let timed_out = state.time_out(now_ms.get(), &limits);
+        let next_ms = state.next_timeout_ms().map(MonotonicMs::new);
         inner.timer_at_ms = next_ms;
         self.counts.timed_out(timed_out.records);
         let write = timed_out.write;
@@ -704,7 +705,7 @@ async fn run_timer(leader: Weak<SharePartitionLeader>, clock: StoryClock) {
     while let Some(this) = leader.upgrade() {
         let Some(at_ms) = this.inner.lock().timer_at_ms else { return };
         tokio::select! {
-            () = clock.sleep_until(at_ms) => {
+            () = clock.sleep_to(at_ms) => {
                 if this.time_out().is_none() {
                     return;
                 }

@@ -11,7 +11,7 @@ use crate::Checkpoints;
 use crate::checkpoints::{CHECKPOINTS_MAX, IDLE_MS, PINNED_BYTES_MAX};
 use crate::error::{Result, failed};
 use crate::wire::{CHUNK_BYTES, Listing, Request};
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicMs};
 
 fn begin(running: &Running) -> Listing {
     serde_json::from_slice(&running.ask(Request::Begin).unwrap()).unwrap()
@@ -66,13 +66,16 @@ fn checkpoints_are_limited_and_do_not_stay() {
     let ids: Vec<_> = (0..CHECKPOINTS_MAX).map(|_| begin(&running).checkpoint).collect();
     assert_fails(running.ask(Request::Begin), "backups are running");
     running.ask(Request::End { checkpoint: ids[0] }).unwrap();
-    assert!(running.checkpoints.review(ids[1], IDLE_MS - 1));
-    assert!(!running.checkpoints.review(ids[1], IDLE_MS));
+    assert!(running.checkpoints.review(ids[1], MonotonicMs::new(IDLE_MS - 1)));
+    assert!(!running.checkpoints.review(ids[1], MonotonicMs::new(IDLE_MS)));
     running.store().set_free_bytes(0);
     running.store().look_at_space();
-    assert!(!running.checkpoints.review(ids[2], 0), "producers come first");
+    assert!(!running.checkpoints.review(ids[2], MonotonicMs::new(0)), "producers come first");
     assert_eq!(running.checkpoint_count(), 1);
-    assert!(running.checkpoints.review(begin(&running).checkpoint, 0), "a full node can be backed up");
+    assert!(
+        running.checkpoints.review(begin(&running).checkpoint, MonotonicMs::new(0)),
+        "a full node can be backed up"
+    );
     Checkpoints::new(Arc::clone(&running.node.logs), Clock::virtual_at(0));
     assert_eq!(running.checkpoint_count(), 0, "after a restart");
 }
@@ -85,11 +88,11 @@ fn a_checkpoint_on_a_full_disk_ends_when_it_keeps_deleted_files() {
     running.store().set_free_bytes(50 << 20);
     running.store().look_at_space();
     let checkpoint = begin(&running).checkpoint;
-    assert!(running.checkpoints.review(checkpoint, 0));
+    assert!(running.checkpoints.review(checkpoint, MonotonicMs::new(0)));
     running.node.logs.delete_topic(running.log.topic_id()).unwrap();
     running.store().flush_and_index();
     running.store().reclaim().unwrap();
-    assert!(!running.checkpoints.review(checkpoint, 0));
+    assert!(!running.checkpoints.review(checkpoint, MonotonicMs::new(0)));
     assert_eq!(running.checkpoint_count(), 0);
 }
 

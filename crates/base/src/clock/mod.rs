@@ -3,12 +3,14 @@
 //! A clock has two readings. The wall clock timestamps records, and may jump when it is set or a laptop resumes from
 //! sleep. The monotonic clock measures durations and deadlines, so that such a jump does not expire all sessions.
 
+mod monotonic;
 mod story;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+pub use monotonic::{MonotonicClock, MonotonicMs};
 pub use story::Reading;
 pub use story::StoryClock;
 use tokio::sync::watch;

@@ -11,7 +11,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::grant::Grant;
 use crate::identity_provider::Endpoint;
 use crate::security::failed;
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_config::oauth::{OAuthConfig, OAuthSettings};
 use klamm_http_client::{Backoff, Failure};
 use klamm_security::jwt::Jwt;
@@ -109,7 +109,7 @@ impl Refresher {
             let outcome = self.backoff.retry(|| self.request(&clock)).await;
             // Created before the outcome is published, so that no notification is missed.
             let expired = self.expired.notified();
-            let (steady_ms, now_ms) = (clock.steady_ms(), clock.now_ms());
+            let (steady_ms, now_ms) = (clock.monotonic_ms(), clock.now_ms());
             let pause_ms = match outcome {
                 Ok(token) => {
                     let refresh_ms =
@@ -128,7 +128,7 @@ impl Refresher {
                 }
             };
             tokio::select! {
-                () = clock.sleep_until(steady_ms.saturating_add(pause_ms)) => {}
+                () = clock.sleep_to(steady_ms + pause_ms) => {}
                 () = expired => {}
             }
         }

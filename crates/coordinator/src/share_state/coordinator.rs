@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::{debug, warn};
 use parking_lot::Mutex;
 use uuid::Uuid;
@@ -128,12 +129,12 @@ impl Coordinator<ShareStateCore> {
     /// `INVALID_REQUEST` if the share partition is not initialized, `FENCED_LEADER_EPOCH`, `FENCED_STATE_EPOCH`,
     /// `UNKNOWN_TOPIC_OR_PARTITION`, and the errors of [`Self::request`].
     pub async fn write(&self, key: &SharePartition, update: StateUpdate) -> Result<(), ApiError> {
-        let began_ms = self.clock.steady_ms();
+        let began_ms = self.clock.monotonic_ms();
         let written = self.change(key, StateRequest::Write(update)).await;
-        let now_ms = self.clock.steady_ms();
+        let now_ms = self.clock.monotonic_ms();
         // Failed writes count too: they show a slow or unavailable log.
         self.context.writes.fetch_add(1, Ordering::Relaxed);
-        self.context.write_times.add(now_ms, now_ms - began_ms);
+        self.context.write_times.add(now_ms.get(), now_ms - began_ms);
         written
     }
 

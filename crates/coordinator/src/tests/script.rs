@@ -220,7 +220,7 @@ impl<C: Scripted> Runner for Script<C> {
             "restart" => self.restart(&mut out)?,
             "timers" => {
                 for (deadline_ms, timer) in self.simulation.timers.iter() {
-                    writeln!(out, "  {deadline_ms} {}", C::show_timer(timer))?;
+                    writeln!(out, "  {} {}", deadline_ms.get(), C::show_timer(timer))?;
                 }
             }
             "state" => out = self.simulation.core.show_state(),

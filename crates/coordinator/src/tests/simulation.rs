@@ -5,7 +5,8 @@ use std::any::Any;
 use std::collections::BTreeSet;
 
 use crate::timers::Timers;
-use crate::{Core, Decision, RequestId, Token};
+use crate::{Core, Decision, RequestId, TimerChange, Token};
+use klamm_base::clock::MonotonicMs;
 use klamm_base::types::TimestampMs;
 
 /// Answer to a waiting request.
@@ -51,7 +52,13 @@ impl<C: Core> Simulation<C> {
             self.events.push(event);
         }
         for change in decision.timers {
-            self.timers.change(change);
+            // Here both clocks show the same time.
+            match change {
+                TimerChange::Arm { timer, deadline_ms } => {
+                    self.timers.arm(timer, MonotonicMs::new(deadline_ms))
+                }
+                TimerChange::Cancel { timer } => self.timers.cancel(&timer),
+            }
         }
         for (request, answer) in decision.replies {
             assert!(self.waiting.remove(&request), "request {request} is not waiting for an answer");
@@ -95,12 +102,14 @@ impl<C: Core> Simulation<C> {
     /// Advances the time to the next deadline until `until_ms` and expires that timer. Returns `None` if there is none;
     /// the time is `until_ms` then.
     pub(crate) fn expire_next(&mut self, until_ms: TimestampMs) -> Option<C::Timer> {
-        let Some(deadline_ms) = self.timers.next_deadline().filter(|at| *at <= until_ms) else {
+        let Some(deadline_ms) =
+            self.timers.next_deadline().map(MonotonicMs::get).filter(|at| *at <= until_ms)
+        else {
             self.now_ms = until_ms;
             return None;
         };
         self.now_ms = self.now_ms.max(deadline_ms);
-        let timer = self.timers.pop_due(self.now_ms)?;
+        let timer = self.timers.pop_due(MonotonicMs::new(self.now_ms))?;
         let decision = self.core.expire(self.now_ms, &timer);
         self.apply(decision);
         Some(timer)

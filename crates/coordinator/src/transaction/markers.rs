@@ -3,7 +3,7 @@
 use futures_util::future::{BoxFuture, try_join_all};
 
 use super::core::EndedTransaction;
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TopicPartition;
 use klamm_log::Marker;
@@ -74,6 +74,6 @@ async fn write_one(
                 klamm_base::info!(transactional_id = %id, %partition, %code, "retrying transaction marker");
             }
         }
-        clock.sleep_until(clock.steady_ms().saturating_add(RETRY_MS)).await;
+        clock.sleep_for(RETRY_MS).await;
     }
 }

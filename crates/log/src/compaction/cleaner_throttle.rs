@@ -1,5 +1,7 @@
 //! Limits the I/O rate of the log cleaner (`log.cleaner.io.max.bytes.per.second`).
 
+use klamm_base::clock::MonotonicMs;
+
 /// Time at which the I/O so far conforms to the rate.
 #[derive(Debug, Default)]
 pub(super) struct CleanerThrottle {
@@ -13,10 +15,11 @@ impl CleanerThrottle {
         clippy::cast_possible_truncation,
         reason = "milliseconds since the start of a process, and bytes of one step, are small"
     )]
-    pub(super) fn pass(&mut self, bytes: u64, bytes_per_second: f64, now_ms: i64) -> i64 {
+    pub(super) fn pass(&mut self, bytes: u64, bytes_per_second: f64, now_ms: MonotonicMs) -> MonotonicMs {
         // Idle time does not accumulate.
-        self.free_at_ms = self.free_at_ms.max(now_ms as f64) + bytes as f64 * 1_000.0 / bytes_per_second;
-        self.free_at_ms as i64
+        self.free_at_ms =
+            self.free_at_ms.max(now_ms.get() as f64) + bytes as f64 * 1_000.0 / bytes_per_second;
+        MonotonicMs::new(self.free_at_ms as i64)
     }
 }
 
@@ -27,9 +30,17 @@ mod tests {
     #[test]
     fn io_is_limited_to_the_rate() {
         let mut throttle = CleanerThrottle::default();
-        assert_eq!(throttle.pass(500, 1_000.0, 100), 600);
-        assert_eq!(throttle.pass(250, 1_000.0, 200), 850, "after the earlier bytes");
-        assert_eq!(throttle.pass(100, 1_000.0, 5_000), 5_100, "idle time does not accumulate");
-        assert_eq!(throttle.pass(u64::MAX, f64::MAX, 6_000), 6_000, "without a limit");
+        assert_eq!(throttle.pass(500, 1_000.0, MonotonicMs::new(100)).get(), 600);
+        assert_eq!(throttle.pass(250, 1_000.0, MonotonicMs::new(200)).get(), 850, "after the earlier bytes");
+        assert_eq!(
+            throttle.pass(100, 1_000.0, MonotonicMs::new(5_000)).get(),
+            5_100,
+            "idle time does not accumulate"
+        );
+        assert_eq!(
+            throttle.pass(u64::MAX, f64::MAX, MonotonicMs::new(6_000)).get(),
+            6_000,
+            "without a limit"
+        );
     }
 }

@@ -42,6 +42,7 @@ use super::manager::LogManager;
 use super::partition::{Inner, Partition};
 use cleaner_throttle::CleanerThrottle;
 pub(crate) use filter::LastRecord;
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::error::StorageError;
 use klamm_base::types::{PartitionId, TimestampMs};
 use klamm_config::BrokerConfig;
@@ -147,7 +148,7 @@ struct State {
     uncleanable: HashSet<PartitionId>,
     dirtiest: f64,
     delay_ms: i64,
-    last_run_ms: Option<i64>,
+    last_run_ms: Option<MonotonicMs>,
     /// Latest cleanings, one per thread.
     last: VecDeque<LastPass>,
     deleted_bytes: u64,
@@ -198,7 +199,7 @@ impl LogManager {
         let mut running = FuturesUnordered::new();
         loop {
             let settings = self.cleaner.settings.load_full();
-            let next_ms = clock.steady_ms().saturating_add(settings.backoff_ms);
+            let next_ms = clock.monotonic_ms() + settings.backoff_ms;
             while settings.enabled && running.len() < settings.threads {
                 let Some(pass) = self.dirtiest_log(&settings) else { break };
                 running.push(self.clean(pass));
@@ -207,7 +208,7 @@ impl LogManager {
             let _working = (!running.is_empty()).then(|| clock.worker());
             tokio::select! {
                 Some(()) = running.next() => {}
-                () = clock.sleep_until_round(next_ms) => {}
+                () = clock.sleep_until_round(next_ms.get()) => {}
             }
         }
     }
@@ -229,7 +230,7 @@ impl LogManager {
             self.all().into_iter().filter(|log| state.uncleanable.contains(&log.id())).collect()
         };
         let bytes: u64 = uncleanable.iter().map(|log| log.dirtiness(now_ms).cleanable_bytes).sum();
-        let steady_ms = self.shared().clock.steady_ms();
+        let steady_ms = self.shared().clock.monotonic_ms();
         let state = self.cleaner.state.lock();
         let sum = |of: fn(&PassStats) -> u64| state.last.iter().map(|last| of(&last.stats)).sum::<u64>();
         let utilization = state.last.iter().map(|last| last.stats.utilization).fold(0.0, f64::max);
@@ -255,7 +256,7 @@ impl LogManager {
         let clock = &self.shared().clock;
         let now_ms = clock.now_ms();
         let mut state = self.cleaner.state.lock();
-        state.last_run_ms = Some(clock.steady_ms());
+        state.last_run_ms = Some(clock.monotonic_ms());
         (state.dirtiest, state.delay_ms) = (0.0, 0);
         if self.store().refusal(Purpose::State).is_some() {
             return None;
@@ -285,10 +286,10 @@ impl LogManager {
     async fn clean(&self, pass: Pass) {
         let partition = Arc::clone(pass.partition());
         let clock = self.shared().clock.pace();
-        let began_ms = clock.steady_ms();
+        let began_ms = clock.monotonic_ms();
         match self.run_pass(pass).await {
             Ok(Some(stats)) => {
-                let took_ms = clock.steady_ms() - began_ms;
+                let took_ms = clock.monotonic_ms() - began_ms;
                 report(&partition, &stats, took_ms);
                 self.count(stats, took_ms);
             }
@@ -332,9 +333,9 @@ impl LogManager {
                 PassState::Obsolete => return Ok(None),
             }
             let rate = self.cleaner.settings.load().io_bytes_per_second_max;
-            let free_at_ms = self.cleaner.throttle.lock().pass(step.bytes, rate, clock.steady_ms());
-            while clock.steady_ms() < free_at_ms && !pass.is_obsolete() {
-                clock.sleep_until(free_at_ms.min(clock.steady_ms() + THROTTLED_CHECK_MS)).await;
+            let free_at_ms = self.cleaner.throttle.lock().pass(step.bytes, rate, clock.monotonic_ms());
+            while clock.monotonic_ms() < free_at_ms && !pass.is_obsolete() {
+                clock.sleep_to(free_at_ms.min(clock.monotonic_ms() + THROTTLED_CHECK_MS)).await;
             }
         }
     }

@@ -28,7 +28,7 @@ use super::loader::Loader;
 use super::publisher::{Publisher, broker_config};
 use super::snapshot::{self, Due};
 use super::status::count;
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::error::StorageError;
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
 use klamm_client::{ActiveController, Address};
@@ -94,7 +94,7 @@ pub(crate) struct Follow {
     pub due: Due,
     pub first: FirstImage,
     /// Time of the next attempt, if an image could not be applied to the logs. Later images apply only their own changes.
-    pub(crate) reconcile_at_ms: Option<i64>,
+    pub(crate) reconcile_at_ms: Option<MonotonicMs>,
     /// True if the published image contains the registration of this process.
     pub registered: bool,
 }
@@ -124,7 +124,7 @@ impl Follow {
                 }
                 Ok(()) = self.leadership.changed() => self.publish_controller(),
                 Ok(()) = self.startup_offset.changed() => {}
-                () = self.clock.sleep_until(retry_ms.unwrap_or(i64::MAX)), if retry_ms.is_some() => {
+                () = self.clock.sleep_to(retry_ms.unwrap_or(MonotonicMs::MAX)), if retry_ms.is_some() => {
                     publishing = self.reconcile();
                 }
             }
@@ -189,7 +189,7 @@ impl Follow {
             Ok(image) => {
                 info!(end_offset = id.end_offset, epoch = id.epoch, "metadata snapshot loaded");
                 self.loader.reset(image);
-                self.due.taken(self.clock.steady_ms());
+                self.due.taken(self.clock.monotonic_ms());
                 self.shared.counters.loaded.store(self.loader.offset(), Relaxed);
             }
             Err(error) => self.record_failed(&error),
@@ -199,7 +199,7 @@ impl Follow {
 
     /// Writes a snapshot of the published image if one is due.
     fn snapshot_if_due(&mut self) {
-        let now_ms = self.clock.steady_ms();
+        let now_ms = self.clock.monotonic_ms();
         let image = self.shared.image();
         let is_whole = image.offset == self.loader.offset() && !self.loader.in_transaction();
         if self.first != FirstImage::Published || !is_whole || !self.due.is_due(now_ms) {
@@ -303,7 +303,7 @@ impl Follow {
             delta,
         };
         Some(if self.first == FirstImage::WhenLoaded {
-            tokio::spawn(publication.first())
+            tokio::spawn(publication.publish_first())
         } else {
             tokio::spawn(publication.next())
         })
@@ -311,7 +311,7 @@ impl Follow {
 
     fn published(&mut self, published: Result<(), StorageError>) {
         if published.is_err() {
-            self.reconcile_at_ms.get_or_insert(self.clock.steady_ms() + RETRY_MS);
+            self.reconcile_at_ms.get_or_insert(self.clock.monotonic_ms() + RETRY_MS);
             count(&self.shared.counters.apply_errors);
         }
         if self.first == FirstImage::WhenLoaded {
@@ -324,7 +324,7 @@ impl Follow {
 
     fn reconcile(&mut self) -> Option<JoinHandle<Result<(), StorageError>>> {
         self.reconcile_at_ms =
-            self.publisher.logs.store().failure().map(|_| self.clock.steady_ms() + RETRY_MS);
+            self.publisher.logs.store().failure().map(|_| self.clock.monotonic_ms() + RETRY_MS);
         if self.reconcile_at_ms.is_some() {
             return None;
         }
@@ -375,7 +375,7 @@ struct Publication {
 
 impl Publication {
     /// Publishes the first image of this process, for which the logs can be in any state.
-    async fn first(self) -> Result<(), StorageError> {
+    async fn publish_first(self) -> Result<(), StorageError> {
         let Self { publisher, shared, old, new, delta, config } = self;
         let reconciled = {
             let (new, delta, config) = (Arc::clone(&new), Arc::clone(&delta), Arc::clone(&config));

@@ -10,6 +10,7 @@ use super::*;
 use crate::ResourceType;
 use crate::handle::Loading;
 use crate::testing::Node;
+use klamm_base::clock::MonotonicMs;
 use klamm_log::Partition;
 use klamm_quorum::message::SnapshotContents;
 use klamm_quorum::{Committed, LogRecord, SnapshotFiles};
@@ -53,7 +54,7 @@ impl Restart {
             shared,
             clock: Clock::virtual_at(0),
             quorum: Arc::clone(metadata.quorum()),
-            due: Due::new(i64::MAX, 0, 0),
+            due: Due::new(i64::MAX, 0, MonotonicMs::new(0)),
             first: FirstImage::WhenLoaded,
             reconcile_at_ms: None,
             registered: false,
@@ -271,7 +272,7 @@ async fn an_image_that_could_not_be_applied_is_retried_after_later_ones() {
     node.log.offline();
     node.follow.published(Err(StorageError::Write("no space".to_owned())));
     node.commit(&[topic("other", OLD)]).await;
-    assert_eq!(node.follow.reconcile_at_ms, Some(RETRY_MS));
+    assert_eq!(node.follow.reconcile_at_ms, Some(MonotonicMs::new(RETRY_MS)));
     let (changes, mut received) = mpsc::unbounded_channel();
     node.follow.shared.listeners.lock().push(Arc::new(Changes(changes)));
     node.follow.reconcile().unwrap().await.unwrap().unwrap();

@@ -28,7 +28,7 @@ use uuid::Uuid;
 
 use super::{RemoteError, snapshot};
 use cloud::Clients;
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::process::private;
 use klamm_base::types::{TimestampMs, kafka_id};
 use klamm_config::ConfigError;
@@ -73,11 +73,11 @@ pub struct Bucket {
     directory: Option<PathBuf>,
     clock: Clock,
     /// Number of unanswered requests, by their start time.
-    requests: Mutex<BTreeMap<i64, usize>>,
+    requests: Mutex<BTreeMap<MonotonicMs, usize>>,
 }
 
 /// Counts a request as unanswered until it is dropped.
-struct Unanswered<'a>(&'a Bucket, i64);
+struct Unanswered<'a>(&'a Bucket, MonotonicMs);
 
 impl Drop for Unanswered<'_> {
     fn drop(&mut self) {
@@ -158,14 +158,17 @@ impl Bucket {
 
     /// Returns the time for which the oldest request has been unanswered.
     pub fn stalled_ms(&self) -> i64 {
-        self.requests.lock().first_key_value().map_or(0, |(began_ms, _)| self.clock.steady_ms() - began_ms)
+        self.requests
+            .lock()
+            .first_key_value()
+            .map_or(0, |(began_ms, _)| self.clock.monotonic_ms() - *began_ms)
     }
 
     async fn timed<T>(
         &self,
         request: impl Future<Output = object_store::Result<T>>,
     ) -> Result<T, RemoteError> {
-        let unanswered = Unanswered(self, self.clock.steady_ms());
+        let unanswered = Unanswered(self, self.clock.monotonic_ms());
         *self.requests.lock().entry(unanswered.1).or_default() += 1;
         Ok(request.await?)
     }

@@ -11,6 +11,7 @@ use crate::metrics::Counter;
 use crate::segment::Segment;
 use crate::tier::{Tier, key_of};
 use crate::view::View;
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::{LeaderEpoch, Offset, TimestampMs};
 use klamm_log::{AbortedTransaction, FoundOffset, Offsets, Partition, record_at_least};
 use klamm_protocol::batch::{BatchView, HEADER_BYTES, stated_length};
@@ -146,7 +147,7 @@ impl<'a> Reader<'a> {
             }
             drop(data);
             while needed > bytes && !(self.grow)(needed) {
-                tier.clock().sleep_until(tier.clock().steady_ms() + GROW_MS).await;
+                tier.clock().sleep_for(GROW_MS).await;
             }
             length = needed.max(bytes) as u64;
         }

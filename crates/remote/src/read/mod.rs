@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use super::RemoteStorage;
 use super::metrics::Counter;
 use super::tier::key_of;
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::ApiError;
 use klamm_base::types::Offset;
 use klamm_log::{Partition, Read};
@@ -37,7 +38,7 @@ impl RemoteStorage {
     ) -> Result<(), ApiError> {
         let (partition, generation, local_start) = (log.id(), log.generation(), log.local_start());
         let wanted = Wanted { partition, generation, offset, local_start, max_bytes, at_least_one_batch };
-        let download = self.windows.lock().read(&wanted, self.host.clock.steady_ms(), read)?;
+        let download = self.windows.lock().read(&wanted, self.host.clock.monotonic_ms(), read)?;
         if let Some(download) = download {
             let (key, stopping) = (key_of(log), self.host.stopping.clone());
             let (tasks, runtime) = (self.host.tasks.clone(), self.runtime.clone());
@@ -53,11 +54,11 @@ impl RemoteStorage {
     }
 
     async fn download(&self, log: &Arc<Partition>, download: Download) {
-        let (tier, began_ms) = (&self.tier, self.host.clock.steady_ms());
+        let (tier, began_ms) = (&self.tier, self.host.clock.monotonic_ms());
         tier.throttle(&tier.fetch_quota).await;
         let cancelled = CancellationToken::new();
         let grow = |bytes| {
-            let growth = self.windows.lock().grow(download.number, bytes, self.host.clock.steady_ms());
+            let growth = self.windows.lock().grow(download.number, bytes, self.host.clock.monotonic_ms());
             if growth == Growth::Cancelled {
                 cancelled.cancel();
             }
@@ -90,7 +91,7 @@ impl RemoteStorage {
             }
             // The next round may find the segment.
             self.wake.notify_one();
-            self.host.clock.sleep_until(began_ms + FAILURE_MS).await;
+            self.host.clock.sleep_to(began_ms + FAILURE_MS).await;
         }
         self.windows.lock().finish(download.number, window.map_err(ApiError::from));
         log.notify_readers();

@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 
+use klamm_base::clock::MonotonicMs;
 use klamm_base::error::ApiError;
 use klamm_base::types::{Offset, PartitionId};
 use klamm_log::{AbortedTransaction, Read};
@@ -82,7 +83,7 @@ struct Slot {
     window: Option<Result<Window, ApiError>>,
     stage: Use,
     /// `None` from the end of the download until the next look at the clock.
-    used_ms: Option<i64>,
+    used_ms: Option<MonotonicMs>,
     exceeds_budget: bool,
     /// True while the download waits for more memory.
     is_waiting: bool,
@@ -94,7 +95,7 @@ impl Slot {
         window.map_or(self.download.bytes, |window| window.batches.len().max(WINDOW_BYTES_MIN))
     }
 
-    fn idle_ms(&self, now_ms: i64) -> i64 {
+    fn idle_ms(&self, now_ms: MonotonicMs) -> i64 {
         self.used_ms.filter(|_| self.window.is_some()).map_or(0, |used_ms| now_ms - used_ms)
     }
 
@@ -123,7 +124,7 @@ impl Windows {
     pub fn read(
         &mut self,
         wanted: &Wanted,
-        now_ms: i64,
+        now_ms: MonotonicMs,
         read: &mut Read,
     ) -> Result<Option<Download>, ApiError> {
         self.expire(now_ms);
@@ -178,7 +179,7 @@ impl Windows {
         log: (PartitionId, u32),
         download: Download,
         stage: Use,
-        now_ms: i64,
+        now_ms: MonotonicMs,
     ) -> Option<Download> {
         self.make_room(download.bytes, stage, now_ms)?;
         self.slots.push(Slot {
@@ -194,7 +195,7 @@ impl Windows {
     }
 
     /// Enlarges a download for a batch. One at a time may exceed the budget.
-    pub fn grow(&mut self, number: u64, bytes: usize, now_ms: i64) -> Growth {
+    pub fn grow(&mut self, number: u64, bytes: usize, now_ms: MonotonicMs) -> Growth {
         self.expire(now_ms);
         let Some(index) = self.slots.iter().position(|slot| slot.download.number == number) else {
             return Growth::Cancelled;
@@ -219,7 +220,7 @@ impl Windows {
         Growth::Granted
     }
 
-    fn make_room(&mut self, bytes: usize, stage: Use, now_ms: i64) -> Option<()> {
+    fn make_room(&mut self, bytes: usize, stage: Use, now_ms: MonotonicMs) -> Option<()> {
         while self.slots.iter().map(Slot::bytes).sum::<usize>() + bytes > BUDGET_BYTES {
             let evictable = self.slots.iter().enumerate().filter(|(_, slot)| {
                 slot.window.is_some()
@@ -239,7 +240,7 @@ impl Windows {
     }
 
     /// Frees the windows that nobody has asked for lately.
-    pub fn expire(&mut self, now_ms: i64) {
+    pub fn expire(&mut self, now_ms: MonotonicMs) {
         self.slots.retain_mut(|slot| {
             let is_unread = slot.stage != Use::Finished && matches!(slot.window, Some(Ok(_)));
             let limit_ms = if is_unread { UNREAD_MS } else { IDLE_MS };

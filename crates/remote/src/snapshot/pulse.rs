@@ -1,6 +1,7 @@
 //! Shows in the bucket that the cluster is running, so that no restore takes the bucket away from it.
 
 use bytes::Bytes;
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 
 use super::HEARTBEAT;
 use crate::tier::Tier;
@@ -16,7 +17,7 @@ pub(crate) struct Pulse {
     /// Heartbeat that this broker has seen or written last.
     seen: Option<Bytes>,
     /// `None` before the first write, which does not wait for other brokers.
-    due_ms: Option<i64>,
+    due_ms: Option<MonotonicMs>,
     /// True if another cluster owned the bucket when it last answered.
     is_taken: bool,
 }
@@ -27,7 +28,7 @@ impl Pulse {
         let (clock, bucket) = (tier.clock(), &tier.bucket);
         let found = RemoteError::optional(bucket.get(HEARTBEAT).await).ok().flatten();
         // Deadlines are between two looks, so that the timer's jitter does not move them by one.
-        let (now_ms, margin_ms) = (clock.steady_ms(), interval_ms / LOOKS / 2);
+        let (now_ms, margin_ms) = (clock.monotonic_ms(), interval_ms / LOOKS / 2);
         if found.is_some() && found != self.seen && self.due_ms.is_some() {
             (self.seen, self.due_ms) = (found, Some(now_ms + interval_ms + margin_ms));
         }
@@ -38,7 +39,7 @@ impl Pulse {
         let text = Bytes::from(format!("[{}, {interval_ms}]", clock.now_ms()));
         // The snapshot fails for the same reasons, and reports them.
         if !self.is_taken && bucket.put(HEARTBEAT, text.clone()).await.is_ok() {
-            (self.seen, self.due_ms) = (Some(text), Some(now_ms + interval_ms - margin_ms));
+            (self.seen, self.due_ms) = (Some(text), Some(now_ms + (interval_ms - margin_ms)));
         }
     }
 }
@@ -51,7 +52,7 @@ impl RemoteStorage {
             loop {
                 let began_ms = self.await_journal().await;
                 pulse.beat(&self.tier, interval_ms).await;
-                self.host.clock.sleep_until(began_ms + (interval_ms / LOOKS).max(1)).await;
+                self.host.clock.sleep_to(began_ms + (interval_ms / LOOKS).max(1)).await;
             }
         };
         let renewing = async {
@@ -60,16 +61,16 @@ impl RemoteStorage {
                 if let Err(error) = Box::pin(self.tier.renew(self.host.clock.now_ms())).await {
                     klamm_base::debug!(%error, "cannot renew the claim of tiered storage");
                 }
-                self.host.clock.sleep_until(began_ms + interval_ms).await;
+                self.host.clock.sleep_to(began_ms + interval_ms).await;
             }
         };
         tokio::join!(beating, renewing);
     }
 
-    /// Returns the steady time once the metadata topic exists.
-    async fn await_journal(&self) -> i64 {
+    /// Returns the monotonic time once the metadata topic exists.
+    async fn await_journal(&self) -> MonotonicMs {
         let (metadata, clock) = (&self.host.metadata, &self.host.clock);
         while !metadata.wait_until(clock, i32::MAX.into(), |image| image.topics.get(TOPIC).is_some()).await {}
-        clock.steady_ms()
+        clock.monotonic_ms()
     }
 }

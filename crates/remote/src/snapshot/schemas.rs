@@ -7,7 +7,7 @@ use uuid::Uuid;
 use super::SCHEMAS;
 use crate::RemoteError;
 use crate::bucket::Bucket;
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::types::Offset;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, only};
@@ -23,7 +23,7 @@ const WRITES_MAX: usize = 2;
 
 /// The topic's id and end offset that this broker wrote last, and the time.
 #[derive(Default)]
-pub(crate) struct SavedSchemas(Mutex<Option<((Uuid, Offset), i64)>>);
+pub(crate) struct SavedSchemas(Mutex<Option<((Uuid, Offset), MonotonicMs)>>);
 
 impl SavedSchemas {
     /// Returns false if the cluster has no schemas. The caller has claimed the bucket.
@@ -41,7 +41,7 @@ impl SavedSchemas {
         // It looks again after a write, which may have replaced another broker's newer one.
         for _ in 0..WRITES_MAX {
             let extent = only(extents(client, SCHEMAS_TOPIC).await?, SCHEMAS_TOPIC)?;
-            let (mut written, now_ms) = (self.0.lock().await, clock.steady_ms());
+            let (mut written, now_ms) = (self.0.lock().await, clock.monotonic_ms());
             if written.is_some_and(|((id, end), at_ms)| {
                 id == topic.id && end >= extent.end && now_ms - at_ms < REWRITE_MS
             }) {

@@ -11,6 +11,7 @@ use object_store::ObjectMeta;
 use super::epochs::{self, Walk};
 use super::{ByPartition, CLUSTER, Commit, HEARTBEAT_MS, Snapshot, State};
 use crate::{RemoteError, RemoteStorage, TOPIC};
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, LeaderEpoch, NodeId, TimestampMs, TopicPartition, kafka_id};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
@@ -41,12 +42,17 @@ pub(crate) struct Standby {
     /// Snapshot that this broker has seen or written last.
     pub seen: Option<ObjectMeta>,
     /// When it last saw that another broker had written.
-    since_ms: Option<i64>,
+    since_ms: Option<MonotonicMs>,
 }
 
 impl Standby {
     /// `found` is `None` if the bucket did not answer.
-    pub fn is_needed(&mut self, found: Option<Option<ObjectMeta>>, now_ms: i64, patience_ms: i64) -> bool {
+    pub fn is_needed(
+        &mut self,
+        found: Option<Option<ObjectMeta>>,
+        now_ms: MonotonicMs,
+        patience_ms: i64,
+    ) -> bool {
         if let Some(found) = found.filter(|found| *found != self.seen) {
             *self = Self { seen: found, since_ms: None };
         }
@@ -89,14 +95,14 @@ impl RemoteStorage {
                 standby = Standby::default();
             } else if !standby.is_needed(
                 self.tier.bucket.head(CLUSTER).await.ok(),
-                clock.steady_ms(),
+                clock.monotonic_ms(),
                 patience_ms,
             ) {
                 *self.snapshots.lock() = Status::default();
                 metadata.wait_until(clock, interval_ms.min(i32::MAX.into()), is_writer).await;
                 continue;
             }
-            let began_ms = clock.steady_ms();
+            let began_ms = clock.monotonic_ms();
             let written = Box::pin(self.write_snapshot()).await;
             if !is_leader && written.is_ok() {
                 standby.seen = self.tier.bucket.head(CLUSTER).await.ok().flatten();
@@ -109,7 +115,7 @@ impl RemoteStorage {
             let (has_failed, before_ms) = (written.is_err(), self.snapshots.lock().written_ms);
             *self.snapshots.lock() = Status { written_ms: written.ok().or(before_ms), has_failed };
             let pause_ms = if has_failed { interval_ms.min(RETRY_MS) } else { interval_ms };
-            clock.sleep_until(began_ms.saturating_add(pause_ms)).await;
+            clock.sleep_to(began_ms + pause_ms).await;
         }
     }
 

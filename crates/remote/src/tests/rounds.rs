@@ -4,6 +4,7 @@ use super::faults::Fault;
 use super::*;
 use crate::bucket::{Owner, PART_BYTES};
 use crate::replica::retire;
+use klamm_base::clock::MonotonicMs;
 
 /// Plays a case with each fault at each of its requests. It returns whether the fault was reached.
 pub async fn at_every_request(least: usize, case: impl AsyncFn(World, Fault, usize) -> bool) {
@@ -409,7 +410,7 @@ fn a_standby_writes_snapshots_while_no_other_broker_does() {
     };
     let mut standby = crate::snapshot::Standby::default();
     let mut is_needed = |found: Option<Option<u64>>, now_ms| {
-        standby.is_needed(found.map(|found| found.map(version)), now_ms, 10)
+        standby.is_needed(found.map(|found| found.map(version)), MonotonicMs::new(now_ms), 10)
     };
     assert!(!is_needed(Some(None), 100) && is_needed(Some(None), 110));
     assert!(!is_needed(Some(Some(1)), 111) && !is_needed(Some(Some(2)), 130) && !is_needed(None, 139));

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::read::{Download, Growth, Wanted, Window, Windows};
+use klamm_base::clock::MonotonicMs;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::PartitionId;
 use klamm_log::Read;
@@ -28,7 +29,7 @@ fn read(
         at_least_one_batch: true,
     };
     let mut read = Read::default();
-    let download = windows.read(&wanted, now_ms, &mut read)?;
+    let download = windows.read(&wanted, MonotonicMs::new(now_ms), &mut read)?;
     Ok((read.batches.iter().flat_map(BatchView::all).count(), download))
 }
 
@@ -79,7 +80,7 @@ fn a_slow_consumer_finds_its_download_unless_others_need_the_room() {
     assert_eq!(read(&mut windows, 24, 0, 0).unwrap(), (0, None));
     let download = read(&mut windows, 24, 0, 5_000).unwrap().1.unwrap();
     windows.finish(download.number, Ok(window(0, 10)));
-    windows.expire(5_000);
+    windows.expire(MonotonicMs::new(5_000));
     assert_eq!(read(&mut windows, 24, 0, 200_000).unwrap(), (10, None));
 }
 
@@ -88,12 +89,12 @@ fn only_one_large_batch_at_a_time_exceeds_the_budget() {
     let mut windows = Windows::default();
     let numbers = [1, 2, 3].map(|partition| read(&mut windows, partition, 0, 0).unwrap().1.unwrap().number);
     assert_eq!(
-        numbers.map(|number| windows.grow(number, 20 << 20, 0)),
+        numbers.map(|number| windows.grow(number, 20 << 20, MonotonicMs::new(0))),
         [Growth::Granted, Growth::Granted, Growth::Wait]
     );
     windows.finish(numbers[1], Ok(window(0, 10)));
     assert_eq!(read(&mut windows, 2, 0, 0).unwrap().0, 10);
-    assert_eq!(windows.grow(numbers[2], 20 << 20, 0), Growth::Granted);
+    assert_eq!(windows.grow(numbers[2], 20 << 20, MonotonicMs::new(0)), Growth::Granted);
 }
 
 #[test]
@@ -101,10 +102,10 @@ fn a_download_waits_for_memory_only_while_a_fetch_asks_for_it() {
     let mut windows = Windows::default();
     let numbers =
         [1, 2, 3, 4].map(|partition| read(&mut windows, partition, 0, 0).unwrap().1.unwrap().number);
-    let growths = numbers.map(|number| windows.grow(number, 20 << 20, 0));
+    let growths = numbers.map(|number| windows.grow(number, 20 << 20, MonotonicMs::new(0)));
     assert_eq!(growths[2..], [Growth::Wait; 2]);
     assert_eq!(read(&mut windows, 3, 0, 1_500).unwrap(), (0, None));
-    assert_eq!(windows.grow(numbers[2], 20 << 20, 2_000), Growth::Wait);
-    assert_eq!(windows.grow(numbers[3], 20 << 20, 2_000), Growth::Cancelled);
+    assert_eq!(windows.grow(numbers[2], 20 << 20, MonotonicMs::new(2_000)), Growth::Wait);
+    assert_eq!(windows.grow(numbers[3], 20 << 20, MonotonicMs::new(2_000)), Growth::Cancelled);
     assert_eq!(windows.downloading(), 3);
 }

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::recovery::{ABSENT_WAIT_MS, ACTIVE_WAIT_MS, LogEnd, Logs, Outcome, Recoveries, Step};
+use klamm_base::clock::MonotonicMs;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, Offset, TopicIdPartition};
 use klamm_log::ReplicaFetch;
@@ -65,7 +66,11 @@ impl Cluster {
 
     fn publish(&mut self) {
         if self.running.contains(&self.watched) {
-            self.recoveries.update(&self.model.image, &[self.key.topic_id].into(), self.model.now_ms);
+            self.recoveries.update(
+                &self.model.image,
+                &[self.key.topic_id].into(),
+                MonotonicMs::new(self.model.now_ms),
+            );
         }
     }
 
@@ -123,7 +128,7 @@ impl Cluster {
 
     fn step_with(&self, fetches: &[ReplicaFetch]) -> Option<Step> {
         let logs = Logs { own: self.end(self.watched), fetches, unclean: self.unclean };
-        self.recoveries.step(&self.model.image, self.key, logs, self.model.now_ms)
+        self.recoveries.step(&self.model.image, self.key, logs, MonotonicMs::new(self.model.now_ms))
     }
 
     fn step(&self) -> Option<Step> {

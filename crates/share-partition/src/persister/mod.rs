@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::{LeaderEpoch, NodeId, Offset};
 use klamm_client::{Outbox, Peer};
@@ -111,16 +111,16 @@ impl Persister {
 
     /// Sends a request, with retries until the timeout.
     async fn send(&self, key: SharePartition, request: StateRequest) -> Result<StateResponse, ApiError> {
-        let until_ms = self.clock.steady_ms().saturating_add(RETRY_TIMEOUT_MS);
+        let until_ms = self.clock.monotonic_ms() + RETRY_TIMEOUT_MS;
         let mut backoff_ms = BACKOFF_MS;
         loop {
             let reply = self.send_once(&key, &request).await;
             let Err(error) = &reply else { return reply };
-            let now_ms = self.clock.steady_ms();
+            let now_ms = self.clock.monotonic_ms();
             if now_ms >= until_ms || !self.is_retriable(&key, error.code) {
                 return reply;
             }
-            let again = self.clock.sleep_until(now_ms.saturating_add(backoff_ms).min(until_ms));
+            let again = self.clock.sleep_to((now_ms + backoff_ms).min(until_ms));
             if self.stopped.run_until_cancelled(again).await.is_none() {
                 return reply;
             }

@@ -17,7 +17,7 @@ use super::end::EndTransaction;
 use super::markers::{self, MarkerSink};
 use super::settings::TransactionSettings;
 use crate::{Committed, Coordinator, Decision};
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{ProducerId, TimestampMs, TopicPartition};
 
@@ -63,7 +63,7 @@ impl TransactionContext {
 /// longer before its retry.
 struct RetryWait {
     completed: watch::Receiver<u64>,
-    until_ms: i64,
+    until_ms: MonotonicMs,
     retry_ms: i64,
     clock: Clock,
 }
@@ -72,14 +72,14 @@ impl RetryWait {
     /// Returns true if the request should be retried after this error. Waits until a transaction is completed or the
     /// retry interval is over.
     async fn should_retry(&mut self, error: Option<&ErrorCode>) -> bool {
-        let now_ms = self.clock.steady_ms();
+        let now_ms = self.clock.monotonic_ms();
         if error != Some(&ErrorCode::ConcurrentTransactions) || now_ms >= self.until_ms {
             return false;
         }
-        let again_ms = now_ms.saturating_add(self.retry_ms).min(self.until_ms);
+        let again_ms = (now_ms + self.retry_ms).min(self.until_ms);
         tokio::select! {
             _ = self.completed.changed() => {}
-            () = self.clock.sleep_until(again_ms) => {}
+            () = self.clock.sleep_to(again_ms) => {}
         }
         true
     }
@@ -104,7 +104,7 @@ impl Coordinator<TransactionCore> {
         let partition = self.partition_for(transactional_id);
         let completed = self.context.completed.lock().entry(partition).or_default().subscribe();
         let settings = &self.context.settings;
-        let until_ms = self.clock.steady_ms().saturating_add(settings.retry_max_ms);
+        let until_ms = self.clock.monotonic_ms() + settings.retry_max_ms;
         RetryWait { completed, until_ms, retry_ms: settings.retry_ms, clock: self.clock.clone() }
     }
 
@@ -234,7 +234,7 @@ impl Coordinator<TransactionCore> {
             if !generation.is_current() {
                 return;
             }
-            self.clock.sleep_until(self.clock.steady_ms().saturating_add(COMPLETE_RETRY_MS)).await;
+            self.clock.sleep_for(COMPLETE_RETRY_MS).await;
         }
         if let Some(completed) = self.context.completed.lock().get(&partition.index()) {
             completed.send_modify(|completed| *completed += 1);

@@ -37,7 +37,7 @@ async fn a_full_disk_does_not_wait_for_a_throttled_cleaning() {
     let (partition, pass) = slow_cleaning(&world).await;
     let logs = Arc::clone(world.logs());
     let cleaning = tokio::spawn(async move { logs.clean(pass).await });
-    let now_ms = world.clock.steady_ms();
+    let now_ms = world.clock.monotonic_ms();
     let ended = async {
         while world.logs().cleaner.throttle.lock().pass(0, 1.0, now_ms) == now_ms {
             tokio::task::yield_now().await;

@@ -9,6 +9,7 @@ use crate::replication::mutants::Mutant;
 use crate::replication::store::Store;
 use crate::runner::Violation;
 use crate::trace::Trace;
+use klamm_base::clock::MonotonicMs;
 use klamm_base::types::{NodeId, Offset};
 use klamm_log::Brokers;
 use klamm_metadata::command::Heartbeat;
@@ -160,7 +161,7 @@ impl Run {
             }
         }
         if let Some(topic) = new.filter(|_| broker.is_registered()) {
-            broker.recoveries.update(&broker.image, &[topic.id].into(), now_ms);
+            broker.recoveries.update(&broker.image, &[topic.id].into(), MonotonicMs::new(now_ms));
         }
         for (replica, history) in broker.replicas.iter_mut().zip(&mut self.histories) {
             replica.advance(&terms, self.rules.mutant, history)?;

@@ -6,6 +6,7 @@ use crate::replication::broker::Broker;
 use crate::replication::controller::BrokerRequest;
 use crate::replication::mutants::Mutant;
 use crate::trace::Trace;
+use klamm_base::clock::MonotonicMs;
 use klamm_base::types::NodeId;
 use klamm_replication::follower::FollowerLog as _;
 use klamm_replication::recovery::{LogEnd, Logs, Outcome, Step};
@@ -46,7 +47,7 @@ impl Run {
             }
             let logs = Logs { own, fetches: &replica.refused, unclean: false };
             if let Some(Step::End(Outcome { change, .. })) =
-                broker.recoveries.step(&broker.image, key, logs, now_ms)
+                broker.recoveries.step(&broker.image, key, logs, MonotonicMs::new(now_ms))
             {
                 changes.push(change);
             }
