@@ -97,7 +97,7 @@ pub struct RestoreSources {
     copying: Copying,
 }
 
-pub const COMMANDS: [Subcommand; 1] = [Subcommand::of::<Backup>(BACKUP)];
+pub static COMMANDS: [Subcommand; 1] = [Subcommand::of::<Backup>(BACKUP)];
 
 impl Copying {
     /// Does blocking work until it ends or a signal arrives.
@@ -203,7 +203,7 @@ impl Run for Backup {
 
 fn read_back(repository: &Repository, id: Option<&str>, pace: Pace<'_>) -> Result<String> {
     let manifest = repository.choose(id)?;
-    let censuses = source::verify(repository, &manifest, pace)?;
+    let censuses = source::verify_and_mark_corrupt(repository, &manifest, pace)?;
     let all = Vec::from_iter(&censuses);
     let gaps = coverage::newest(&all).map(|newest| newest.gaps(&all)).unwrap_or_default();
     let state = if gaps.is_empty() && !manifest.is_incomplete {

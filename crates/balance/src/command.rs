@@ -88,7 +88,7 @@ pub struct Decommission {
     pub no_wait: bool,
 }
 
-pub const COMMANDS: [Subcommand; 2] =
+pub static COMMANDS: [Subcommand; 2] =
     [Subcommand::of::<Rebalance>(REBALANCE), Subcommand::of::<Decommission>(DECOMMISSION)];
 
 impl Run for Rebalance {

@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
@@ -78,57 +79,67 @@ impl Cluster {
     /// Connects to the first of the servers (`HOST:PORT`, separated by commas) that answers. Like Kafka's clients it
     /// waits for them until `default.api.timeout.ms` is over.
     pub async fn connect(bootstrap: &Bootstrap, config: ClientConfig) -> Result<Arc<Self>, Failure> {
-        let (Bootstrap::Brokers(servers) | Bootstrap::Controllers(servers)) = bootstrap;
-        let mut options =
-            PeerOptions::new(&config.client_id, Clock::system()).with_security(&config.security);
-        options.connect_timeout_ms = config.request_timeout_ms;
-        let seeds = addresses(servers).await?;
-        let peers: Vec<_> = seeds.iter().map(|address| Peer::new(address.clone(), options.clone())).collect();
-        let deadline = Instant::now() + config.api_timeout;
-        let mut pause = RETRY_BACKOFF;
-        let mut is_reported = false;
-        loop {
-            let mut failure = None;
-            for peer in &peers {
-                let mut cluster = Self {
-                    transport: Arc::new(Tcp),
-                    options: options.clone(),
-                    config: config.clone(),
-                    // No failover yet: a failure is diagnosed for the server that caused it.
-                    seeds: Vec::new(),
-                    contact: Mutex::new(Arc::clone(peer)),
-                    is_of_controllers: matches!(bootstrap, Bootstrap::Controllers(_)),
-                    is_local: false,
-                    nodes: Mutex::default(),
-                };
-                match cluster.learn_nodes().await {
-                    Ok(()) => {
-                        cluster.seeds = seeds;
-                        return Ok(Arc::new(cluster));
-                    }
-                    Err(error) => {
-                        let error = cluster.wrong_protocol(&error).await.unwrap_or(error);
-                        // The other servers would refuse the client too.
-                        if matches!(error, Failure::Failed(_)) {
-                            return Err(error);
+        Self::connect_boxed(bootstrap, config).await
+    }
+
+    fn connect_boxed(
+        bootstrap: &Bootstrap,
+        config: ClientConfig,
+    ) -> BoxFuture<'_, Result<Arc<Self>, Failure>> {
+        Box::pin(async move {
+            let (Bootstrap::Brokers(servers) | Bootstrap::Controllers(servers)) = bootstrap;
+            let mut options =
+                PeerOptions::new(&config.client_id, Clock::system()).with_security(&config.security);
+            options.connect_timeout_ms = config.request_timeout_ms;
+            let seeds = addresses(servers).await?;
+            let peers: Vec<_> =
+                seeds.iter().map(|address| Peer::new(address.clone(), options.clone())).collect();
+            let deadline = Instant::now() + config.api_timeout;
+            let mut pause = RETRY_BACKOFF;
+            let mut is_reported = false;
+            loop {
+                let mut failure = None;
+                for peer in &peers {
+                    let mut cluster = Self {
+                        transport: Arc::new(Tcp),
+                        options: options.clone(),
+                        config: config.clone(),
+                        // No failover yet: a failure is diagnosed for the server that caused it.
+                        seeds: Vec::new(),
+                        contact: Mutex::new(Arc::clone(peer)),
+                        is_of_controllers: matches!(bootstrap, Bootstrap::Controllers(_)),
+                        is_local: false,
+                        nodes: Mutex::default(),
+                    };
+                    match cluster.learn_nodes().await {
+                        Ok(()) => {
+                            cluster.seeds = seeds;
+                            return Ok(Arc::new(cluster));
                         }
-                        failure = Some(error);
+                        Err(error) => {
+                            let error = cluster.wrong_protocol(&error).await.unwrap_or(error);
+                            // The other servers would refuse the client too.
+                            if matches!(error, Failure::Failed(_)) {
+                                return Err(error);
+                            }
+                            failure = Some(error);
+                        }
                     }
                 }
+                let Some(failure) = failure else {
+                    return Err(Failure::Usage(format!("\"{servers}\" names no server: expected HOST:PORT")));
+                };
+                if !failure.is_temporary() || Instant::now() + pause > deadline {
+                    return Err(failure);
+                }
+                if !is_reported {
+                    writeln!(io::stderr(), "{failure}; retrying for {} s", config.api_timeout.as_secs())?;
+                    is_reported = true;
+                }
+                sleep(pause).await;
+                pause = (pause * 2).min(CONNECT_BACKOFF_MAX);
             }
-            let Some(failure) = failure else {
-                return Err(Failure::Usage(format!("\"{servers}\" names no server: expected HOST:PORT")));
-            };
-            if !failure.is_temporary() || Instant::now() + pause > deadline {
-                return Err(failure);
-            }
-            if !is_reported {
-                writeln!(io::stderr(), "{failure}; retrying for {} s", config.api_timeout.as_secs())?;
-                is_reported = true;
-            }
-            sleep(pause).await;
-            pause = (pause * 2).min(CONNECT_BACKOFF_MAX);
-        }
+        })
     }
 
     /// Connects to the broker at this address through a transport, which does all authentication.
@@ -366,29 +377,39 @@ impl Cluster {
 
     /// Finds the coordinator of a group or a transactional id.
     pub async fn find_coordinator(&self, kind: Coordinator, key: &str) -> Result<NodeId, Failure> {
-        let key = StrBytes::from_string(key.to_owned());
-        // Version 4 and later take several keys, older ones take one.
-        let batched = FindCoordinatorRequest::default()
-            .with_key_type(kind as i8)
-            .with_coordinator_keys(vec![key.clone()]);
-        let (id, host, port) = match self.ask_in(batched, 4..=6).await {
-            Ok(response) => {
-                let found = response.coordinators.into_iter().next();
-                let found =
-                    found.ok_or_else(|| Failure::Failed("no coordinator in the response".to_owned()))?;
-                check(found.error_code, found.error_message.as_deref())?;
-                (found.node_id.0, found.host, found.port)
-            }
-            Err(Failure::Client(ClientError::Unsupported { .. })) => {
-                let single = FindCoordinatorRequest::default().with_key_type(kind as i8).with_key(key);
-                let found = self.ask_in(single, 1..=3).await?;
-                check(found.error_code, found.error_message.as_deref())?;
-                (found.node_id.0, found.host, found.port)
-            }
-            Err(failure) => return Err(failure),
-        };
-        self.learn(id, &host, port);
-        Ok(id)
+        self.find_coordinator_boxed(kind, key).await
+    }
+
+    fn find_coordinator_boxed<'a>(
+        &'a self,
+        kind: Coordinator,
+        key: &'a str,
+    ) -> BoxFuture<'a, Result<NodeId, Failure>> {
+        Box::pin(async move {
+            let key = StrBytes::from_string(key.to_owned());
+            // Version 4 and later take several keys, older ones take one.
+            let batched = FindCoordinatorRequest::default()
+                .with_key_type(kind as i8)
+                .with_coordinator_keys(vec![key.clone()]);
+            let (id, host, port) = match self.ask_in(batched, 4..=6).await {
+                Ok(response) => {
+                    let found = response.coordinators.into_iter().next();
+                    let found =
+                        found.ok_or_else(|| Failure::Failed("no coordinator in the response".to_owned()))?;
+                    check(found.error_code, found.error_message.as_deref())?;
+                    (found.node_id.0, found.host, found.port)
+                }
+                Err(Failure::Client(ClientError::Unsupported { .. })) => {
+                    let single = FindCoordinatorRequest::default().with_key_type(kind as i8).with_key(key);
+                    let found = self.ask_in(single, 1..=3).await?;
+                    check(found.error_code, found.error_message.as_deref())?;
+                    (found.node_id.0, found.host, found.port)
+                }
+                Err(failure) => return Err(failure),
+            };
+            self.learn(id, &host, port);
+            Ok(id)
+        })
     }
 
     /// Sends a request to the coordinator of a group or a transactional id, and again while there is none. `check` turns
@@ -413,22 +434,32 @@ impl Cluster {
         topics: Option<Vec<String>>,
         creates_topics: bool,
     ) -> Result<MetadataResponse, Failure> {
-        let topic = |name: String| {
-            MetadataRequestTopic::default().with_name(Some(TopicName(StrBytes::from_string(name))))
-        };
-        let topics = topics.map(|names| names.into_iter().map(topic).collect());
-        let request =
-            MetadataRequest::default().with_topics(topics).with_allow_auto_topic_creation(creates_topics);
-        let metadata = self.ask(request).await?;
-        check(metadata.error_code, None)?;
-        for broker in &metadata.brokers {
-            self.learn(broker.node_id.0, &broker.host, broker.port);
-        }
-        let mut nodes = self.nodes.lock();
-        nodes.peers.retain(|id, _| metadata.brokers.iter().any(|broker| broker.node_id.0 == *id));
-        nodes.controller = Some(metadata.controller_id.0).filter(|id| *id >= 0);
-        drop(nodes);
-        Ok(metadata)
+        self.metadata_boxed(topics, creates_topics).await
+    }
+
+    fn metadata_boxed(
+        &self,
+        topics: Option<Vec<String>>,
+        creates_topics: bool,
+    ) -> BoxFuture<'_, Result<MetadataResponse, Failure>> {
+        Box::pin(async move {
+            let topic = |name: String| {
+                MetadataRequestTopic::default().with_name(Some(TopicName(StrBytes::from_string(name))))
+            };
+            let topics = topics.map(|names| names.into_iter().map(topic).collect());
+            let request =
+                MetadataRequest::default().with_topics(topics).with_allow_auto_topic_creation(creates_topics);
+            let metadata = self.ask(request).await?;
+            check(metadata.error_code, None)?;
+            for broker in &metadata.brokers {
+                self.learn(broker.node_id.0, &broker.host, broker.port);
+            }
+            let mut nodes = self.nodes.lock();
+            nodes.peers.retain(|id, _| metadata.brokers.iter().any(|broker| broker.node_id.0 == *id));
+            nodes.controller = Some(metadata.controller_id.0).filter(|id| *id >= 0);
+            drop(nodes);
+            Ok(metadata)
+        })
     }
 
     /// The topics of the cluster with these names, or all, sorted by name. Topics that do not exist are among them, with
@@ -447,19 +478,28 @@ impl Cluster {
 
     /// The description of the cluster, with its brokers or, where the tool is connected to controllers, those.
     pub async fn describe(&self, includes_fenced: bool) -> Result<DescribeClusterResponse, Failure> {
-        let endpoints = if self.is_of_controllers { CONTROLLERS } else { 1 };
-        let request = DescribeClusterRequest::default()
-            .with_endpoint_type(endpoints)
-            .with_include_fenced_brokers(includes_fenced);
-        let cluster = self.ask(request).await?;
-        check(cluster.error_code, cluster.error_message.as_deref())?;
-        for DescribeClusterBroker { broker_id, host, port, is_fenced, .. } in &cluster.brokers {
-            if !is_fenced {
-                self.learn(broker_id.0, host, *port);
+        self.describe_boxed(includes_fenced).await
+    }
+
+    fn describe_boxed(
+        &self,
+        includes_fenced: bool,
+    ) -> BoxFuture<'_, Result<DescribeClusterResponse, Failure>> {
+        Box::pin(async move {
+            let endpoints = if self.is_of_controllers { CONTROLLERS } else { 1 };
+            let request = DescribeClusterRequest::default()
+                .with_endpoint_type(endpoints)
+                .with_include_fenced_brokers(includes_fenced);
+            let cluster = self.ask(request).await?;
+            check(cluster.error_code, cluster.error_message.as_deref())?;
+            for DescribeClusterBroker { broker_id, host, port, is_fenced, .. } in &cluster.brokers {
+                if !is_fenced {
+                    self.learn(broker_id.0, host, *port);
+                }
             }
-        }
-        self.nodes.lock().controller = Some(cluster.controller_id.0).filter(|id| *id >= 0);
-        Ok(cluster)
+            self.nodes.lock().controller = Some(cluster.controller_id.0).filter(|id| *id >= 0);
+            Ok(cluster)
+        })
     }
 }
 

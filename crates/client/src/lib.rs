@@ -11,6 +11,9 @@
 //! A connection answers requests in order, and most servers process one of them at a time. Senders that must not
 //! wait for other requests (heartbeats, elections) use a separate [`Peer`] or [`ControllerChannel`], as Kafka's
 //! brokers do.
+//!
+//! The body of an `async fn` is compiled in every crate that awaits it. Large ones that several crates use therefore
+//! delegate to a function that returns a boxed future, which is compiled only here.
 
 pub mod admin;
 mod bearer;

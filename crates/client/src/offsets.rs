@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 
 use super::cluster::Cluster;
@@ -43,33 +44,44 @@ pub async fn list_offsets_with(
     wanted: impl IntoIterator<Item = (TopicPartition, TimestampMs)>,
     reads_committed: bool,
 ) -> Result<Offsets, Failure> {
-    let wanted: Vec<_> = wanted.into_iter().collect();
-    let offsets = Mutex::new(Offsets::new());
-    let is_open = |partition: &TopicPartition| {
-        let offsets = offsets.lock();
-        let Some(found) = offsets.get(partition) else { return true };
-        found.as_ref().is_err_and(|failure| failure.is_temporary() && !has_no_leader(failure))
-    };
-    let found = cluster.retry(|| async {
-        let open: Vec<_> = wanted.iter().filter(|(partition, _)| is_open(partition)).cloned().collect();
-        let (by_leader, leaderless) = by_leader(cluster, &open).await?;
-        offsets.lock().extend(leaderless.into_iter().map(|(partition, failure)| (partition, Err(failure))));
-        for (leader, partitions) in by_leader {
-            let found = ask_leader(cluster, leader, partitions, reads_committed).await?;
-            offsets.lock().extend(found);
-        }
-        if open.iter().any(|(partition, _)| is_open(partition)) {
-            return refuse(ErrorCode::NotLeaderOrFollower);
-        }
-        Ok(())
-    });
-    let found = found.await;
-    let offsets = offsets.into_inner();
-    if offsets.len() < wanted.len() {
-        found?;
-        return Err(Failure::Failed("a response is missing partitions".to_owned()));
+    fn boxed(
+        cluster: &Cluster,
+        wanted: Vec<(TopicPartition, TimestampMs)>,
+        reads_committed: bool,
+    ) -> BoxFuture<'_, Result<Offsets, Failure>> {
+        Box::pin(async move {
+            let offsets = Mutex::new(Offsets::new());
+            let is_open = |partition: &TopicPartition| {
+                let offsets = offsets.lock();
+                let Some(found) = offsets.get(partition) else { return true };
+                found.as_ref().is_err_and(|failure| failure.is_temporary() && !has_no_leader(failure))
+            };
+            let found = cluster.retry(|| async {
+                let open: Vec<_> =
+                    wanted.iter().filter(|(partition, _)| is_open(partition)).cloned().collect();
+                let (by_leader, leaderless) = by_leader(cluster, &open).await?;
+                offsets
+                    .lock()
+                    .extend(leaderless.into_iter().map(|(partition, failure)| (partition, Err(failure))));
+                for (leader, partitions) in by_leader {
+                    let found = ask_leader(cluster, leader, partitions, reads_committed).await?;
+                    offsets.lock().extend(found);
+                }
+                if open.iter().any(|(partition, _)| is_open(partition)) {
+                    return refuse(ErrorCode::NotLeaderOrFollower);
+                }
+                Ok(())
+            });
+            let found = found.await;
+            let offsets = offsets.into_inner();
+            if offsets.len() < wanted.len() {
+                found?;
+                return Err(Failure::Failed("a response is missing partitions".to_owned()));
+            }
+            Ok(offsets)
+        })
     }
-    Ok(offsets)
+    boxed(cluster, wanted.into_iter().collect(), reads_committed).await
 }
 
 /// First and next offset of all partitions of these topics.

@@ -27,6 +27,7 @@ pub struct Subcommand {
 }
 
 impl Subcommand {
+    /// Keep the result in a `static`: a `const` compiles the command in every crate that names it.
     pub const fn of<T: Run>(name: &'static str) -> Self {
         Self { name, command: T::command, run: Self::run::<T> }
     }

@@ -98,7 +98,7 @@ fn memory(text: &str) -> Result<u64, String> {
         .ok_or_else(|| format!("expected at least {}M", MEMORY_MIN >> 20))
 }
 
-pub const COMMANDS: [Subcommand; 1] = [Subcommand::of::<Options>(NAME)];
+pub static COMMANDS: [Subcommand; 1] = [Subcommand::of::<Options>(NAME)];
 
 /// Runs the worker process of a query and returns its exit code; `None` for any other command line.
 pub fn run_worker(arguments: &[OsString]) -> Option<i32> {

@@ -102,7 +102,7 @@ impl Called {
     }
 }
 
-pub const OWN: [Subcommand; 5] = [
+pub static OWN: [Subcommand; 5] = [
     Subcommand::of::<Doctor>("doctor"),
     Subcommand::of::<Dump>("dump"),
     Subcommand::of::<Seed>("seed"),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
@@ -72,18 +73,26 @@ pub async fn acls(
     cluster: &Cluster,
     resource: Option<(ResourceType, &str, i8)>,
 ) -> Result<Vec<DescribeAclsResource>, Failure> {
-    let (kind, name, pattern) =
-        resource.map_or((ANY, None, ANY), |(kind, name, pattern)| (kind.code(), Some(text(name)), pattern));
-    let request = DescribeAclsRequest::default()
-        .with_resource_type_filter(kind)
-        .with_resource_name_filter(name)
-        .with_pattern_type_filter(pattern)
-        .with_principal_filter(None)
-        .with_host_filter(None)
-        .with_operation(ANY)
-        .with_permission_type(ANY);
-    let response = cluster.ask(request).await?;
-    check(response.error_code, response.error_message.as_deref()).map(|()| response.resources)
+    fn boxed<'a>(
+        cluster: &'a Cluster,
+        resource: Option<(ResourceType, &'a str, i8)>,
+    ) -> BoxFuture<'a, Result<Vec<DescribeAclsResource>, Failure>> {
+        Box::pin(async move {
+            let (kind, name, pattern) = resource
+                .map_or((ANY, None, ANY), |(kind, name, pattern)| (kind.code(), Some(text(name)), pattern));
+            let request = DescribeAclsRequest::default()
+                .with_resource_type_filter(kind)
+                .with_resource_name_filter(name)
+                .with_pattern_type_filter(pattern)
+                .with_principal_filter(None)
+                .with_host_filter(None)
+                .with_operation(ANY)
+                .with_permission_type(ANY);
+            let response = cluster.ask(request).await?;
+            check(response.error_code, response.error_message.as_deref()).map(|()| response.resources)
+        })
+    }
+    boxed(cluster, resource).await
 }
 
 /// `None` if the cluster has no authorizer.

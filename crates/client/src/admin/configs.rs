@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult,
@@ -71,12 +72,22 @@ pub async fn describe_many(
     names: &[&str],
     keys: Option<&[&str]>,
 ) -> Result<Vec<DescribeConfigsResult>, Failure> {
-    let request = describe_request(kind, names, keys);
-    let response = match names.first().and_then(|name| broker_of(cluster, kind, name)) {
-        Some(broker) => cluster.ask_node(broker, request).await?,
-        None => cluster.ask(request).await?,
-    };
-    Ok(response.results)
+    fn boxed<'a>(
+        cluster: &'a Cluster,
+        kind: Kind,
+        names: &'a [&'a str],
+        keys: Option<&'a [&'a str]>,
+    ) -> BoxFuture<'a, Result<Vec<DescribeConfigsResult>, Failure>> {
+        Box::pin(async move {
+            let request = describe_request(kind, names, keys);
+            let response = match names.first().and_then(|name| broker_of(cluster, kind, name)) {
+                Some(broker) => cluster.ask_node(broker, request).await?,
+                None => cluster.ask(request).await?,
+            };
+            Ok(response.results)
+        })
+    }
+    boxed(cluster, kind, names, keys).await
 }
 
 pub fn describe_request(kind: Kind, names: &[&str], keys: Option<&[&str]>) -> DescribeConfigsRequest {
@@ -103,22 +114,35 @@ pub async fn alter(
     name: &str,
     changes: &[(String, Option<String>)],
 ) -> Result<(), Failure> {
-    let configs = changes.iter().map(|(key, value)| {
-        AlterableConfig::default()
-            .with_name(text(key))
-            .with_config_operation(i8::from(value.is_none()))
-            .with_value(value.as_deref().map(text))
-    });
-    let resource = AlterConfigsResource::default()
-        .with_resource_type(kind as i8)
-        .with_resource_name(text(name))
-        .with_configs(configs.collect());
-    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    let response = match broker_of(cluster, kind, name) {
-        Some(broker) => cluster.ask_node(broker, request).await?,
-        None => cluster.ask_controller(request).await?,
-    };
-    response.responses.iter().try_for_each(|result| check(result.error_code, result.error_message.as_deref()))
+    fn boxed<'a>(
+        cluster: &'a Cluster,
+        kind: Kind,
+        name: &'a str,
+        changes: &'a [(String, Option<String>)],
+    ) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async move {
+            let configs = changes.iter().map(|(key, value)| {
+                AlterableConfig::default()
+                    .with_name(text(key))
+                    .with_config_operation(i8::from(value.is_none()))
+                    .with_value(value.as_deref().map(text))
+            });
+            let resource = AlterConfigsResource::default()
+                .with_resource_type(kind as i8)
+                .with_resource_name(text(name))
+                .with_configs(configs.collect());
+            let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+            let response = match broker_of(cluster, kind, name) {
+                Some(broker) => cluster.ask_node(broker, request).await?,
+                None => cluster.ask_controller(request).await?,
+            };
+            response
+                .responses
+                .iter()
+                .try_for_each(|result| check(result.error_code, result.error_message.as_deref()))
+        })
+    }
+    boxed(cluster, kind, name, changes).await
 }
 
 /// The names of the resources that have configurations.

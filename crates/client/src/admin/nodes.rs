@@ -1,5 +1,6 @@
 //! The quorum, the registrations of nodes, their log directories and their activity.
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::{Node, PartitionData as Quorum};
 use kafka_protocol::messages::{
@@ -44,7 +45,14 @@ pub fn described_quorum(response: DescribeQuorumResponse) -> Result<(Quorum, Vec
 
 /// Describes the quorum, and waits for an election.
 pub async fn quorum(cluster: &Cluster) -> Result<(Quorum, Vec<Node>), Failure> {
-    cluster.retry(|| async { described_quorum(cluster.ask_controller(quorum_request()).await?) }).await
+    fn boxed(cluster: &Cluster) -> BoxFuture<'_, Result<(Quorum, Vec<Node>), Failure>> {
+        Box::pin(async move {
+            cluster
+                .retry(|| async { described_quorum(cluster.ask_controller(quorum_request()).await?) })
+                .await
+        })
+    }
+    boxed(cluster).await
 }
 
 pub async fn remove_voter(cluster: &Cluster, id: NodeId, directory: uuid::Uuid) -> Result<(), Failure> {
@@ -74,8 +82,17 @@ pub async fn log_dirs(
     broker: NodeId,
     topics: Option<Vec<DescribableLogDirTopic>>,
 ) -> Result<Vec<DescribeLogDirsResult>, Failure> {
-    let request = DescribeLogDirsRequest { topics, ..DescribeLogDirsRequest::default() };
-    let response = cluster.ask_node(broker, request).await?;
-    check(response.error_code, None)?;
-    Ok(response.results)
+    fn boxed(
+        cluster: &Cluster,
+        broker: NodeId,
+        topics: Option<Vec<DescribableLogDirTopic>>,
+    ) -> BoxFuture<'_, Result<Vec<DescribeLogDirsResult>, Failure>> {
+        Box::pin(async move {
+            let request = DescribeLogDirsRequest { topics, ..DescribeLogDirsRequest::default() };
+            let response = cluster.ask_node(broker, request).await?;
+            check(response.error_code, None)?;
+            Ok(response.results)
+        })
+    }
+    boxed(cluster, broker, topics).await
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
@@ -99,16 +100,25 @@ pub async fn elect(
     election: Election,
     partitions: Option<Vec<TopicPartition>>,
 ) -> Result<Vec<ReplicaElectionResult>, Failure> {
-    let topics = partitions.map(|partitions| {
-        by_topic(partitions.iter().map(|one| (&*one.topic, one.partition)))
-            .map(|(name, ids)| TopicPartitions::default().with_topic(name).with_partitions(ids))
-            .collect()
-    });
-    let request = ElectLeadersRequest::default()
-        .with_election_type(election as i8)
-        .with_topic_partitions(topics)
-        .with_timeout_ms(cluster.broker_timeout_ms());
-    let response = cluster.ask_controller(request).await?;
-    check(response.error_code, None)?;
-    Ok(response.replica_election_results)
+    fn boxed(
+        cluster: &Cluster,
+        election: Election,
+        partitions: Option<Vec<TopicPartition>>,
+    ) -> BoxFuture<'_, Result<Vec<ReplicaElectionResult>, Failure>> {
+        Box::pin(async move {
+            let topics = partitions.map(|partitions| {
+                by_topic(partitions.iter().map(|one| (&*one.topic, one.partition)))
+                    .map(|(name, ids)| TopicPartitions::default().with_topic(name).with_partitions(ids))
+                    .collect()
+            });
+            let request = ElectLeadersRequest::default()
+                .with_election_type(election as i8)
+                .with_topic_partitions(topics)
+                .with_timeout_ms(cluster.broker_timeout_ms());
+            let response = cluster.ask_controller(request).await?;
+            check(response.error_code, None)?;
+            Ok(response.replica_election_results)
+        })
+    }
+    boxed(cluster, election, partitions).await
 }

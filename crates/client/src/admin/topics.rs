@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::create_partitions_request::{
     CreatePartitionsAssignment, CreatePartitionsTopic,
 };
@@ -98,20 +99,38 @@ pub async fn create(
     topics: Vec<NewTopic>,
     validate_only: bool,
 ) -> Result<Vec<Result<CreatableTopicResult, Failure>>, Failure> {
-    let request = create_request(topics, cluster.broker_timeout_ms()).with_validate_only(validate_only);
-    let response = cluster.ask_controller(request.clone()).await?;
-    Ok(request.topics.iter().map(|topic| created(&response, &topic.name)).collect())
+    fn boxed(
+        cluster: &Cluster,
+        topics: Vec<NewTopic>,
+        validate_only: bool,
+    ) -> BoxFuture<'_, Result<Vec<Result<CreatableTopicResult, Failure>>, Failure>> {
+        Box::pin(async move {
+            let request =
+                create_request(topics, cluster.broker_timeout_ms()).with_validate_only(validate_only);
+            let response = cluster.ask_controller(request.clone()).await?;
+            Ok(request.topics.iter().map(|topic| created(&response, &topic.name)).collect())
+        })
+    }
+    boxed(cluster, topics, validate_only).await
 }
 
 pub async fn delete(cluster: &Cluster, names: &[String]) -> Result<(), Failure> {
-    if names.is_empty() {
-        return Ok(());
+    fn boxed<'a>(cluster: &'a Cluster, names: &'a [String]) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async move {
+            if names.is_empty() {
+                return Ok(());
+            }
+            delete_all(
+                cluster,
+                names
+                    .iter()
+                    .map(|name| DeleteTopicState::default().with_name(Some(TopicName(text(name)))))
+                    .collect(),
+            )
+            .await
+        })
     }
-    delete_all(
-        cluster,
-        names.iter().map(|name| DeleteTopicState::default().with_name(Some(TopicName(text(name))))).collect(),
-    )
-    .await
+    boxed(cluster, names).await
 }
 
 /// Spares a topic that has been created again under the same name.
@@ -156,56 +175,71 @@ pub async fn delete_records(
     cluster: &Cluster,
     wanted: Vec<(TopicPartition, Offset)>,
 ) -> BTreeMap<TopicPartition, Result<Offset, Failure>> {
-    let results = parking_lot::Mutex::new(BTreeMap::<_, Result<Offset, Failure>>::new());
-    let is_open = |(partition, _): &&(TopicPartition, Offset)| {
-        results.lock().get(partition).is_none_or(|result| result.as_ref().is_err_and(Failure::is_temporary))
-    };
-    let ended = cluster
-        .retry(|| async {
-            let open: Vec<_> = wanted.iter().filter(is_open).cloned().collect();
-            let (leaders, unled) = by_leader(cluster, &open).await?;
-            results.lock().extend(unled.into_iter().map(|(partition, failure)| (partition, Err(failure))));
-            for (leader, led) in leaders {
-                let topics = by_topic(led.iter().map(|(one, offset)| {
-                    (
-                        &*one.topic,
-                        DeleteRecordsPartition::default()
-                            .with_partition_index(one.partition)
-                            .with_offset(*offset),
-                    )
-                }))
-                .map(|(name, partitions)| {
-                    DeleteRecordsTopic::default().with_name(name).with_partitions(partitions)
+    fn boxed(
+        cluster: &Cluster,
+        wanted: Vec<(TopicPartition, Offset)>,
+    ) -> BoxFuture<'_, BTreeMap<TopicPartition, Result<Offset, Failure>>> {
+        Box::pin(async move {
+            let results = parking_lot::Mutex::new(BTreeMap::<_, Result<Offset, Failure>>::new());
+            let is_open = |(partition, _): &&(TopicPartition, Offset)| {
+                results
+                    .lock()
+                    .get(partition)
+                    .is_none_or(|result| result.as_ref().is_err_and(Failure::is_temporary))
+            };
+            let ended = cluster
+                .retry(|| async {
+                    let open: Vec<_> = wanted.iter().filter(is_open).cloned().collect();
+                    let (leaders, unled) = by_leader(cluster, &open).await?;
+                    results
+                        .lock()
+                        .extend(unled.into_iter().map(|(partition, failure)| (partition, Err(failure))));
+                    for (leader, led) in leaders {
+                        let topics = by_topic(led.iter().map(|(one, offset)| {
+                            (
+                                &*one.topic,
+                                DeleteRecordsPartition::default()
+                                    .with_partition_index(one.partition)
+                                    .with_offset(*offset),
+                            )
+                        }))
+                        .map(|(name, partitions)| {
+                            DeleteRecordsTopic::default().with_name(name).with_partitions(partitions)
+                        })
+                        .collect();
+                        let request = DeleteRecordsRequest::default()
+                            .with_topics(topics)
+                            .with_timeout_ms(cluster.broker_timeout_ms());
+                        let answer = cluster.ask_node(leader, request).await;
+                        // An unreachable leader does not keep the others from deleting.
+                        if let Err(failure) = &answer {
+                            results
+                                .lock()
+                                .extend(led.iter().map(|(one, _)| (one.clone(), Err(failure.clone()))));
+                        }
+                        for topic in answer.into_iter().flat_map(|answer| answer.topics) {
+                            results.lock().extend(topic.partitions.iter().map(|one| {
+                                (
+                                    TopicPartition {
+                                        topic: topic.name.as_str().into(),
+                                        partition: one.partition_index,
+                                    },
+                                    check(one.error_code, None).map(|()| one.low_watermark),
+                                )
+                            }));
+                        }
+                    }
+                    wanted.iter().find(is_open).map_or(Ok(()), |_| refuse(ErrorCode::NotLeaderOrFollower))
                 })
-                .collect();
-                let request = DeleteRecordsRequest::default()
-                    .with_topics(topics)
-                    .with_timeout_ms(cluster.broker_timeout_ms());
-                let answer = cluster.ask_node(leader, request).await;
-                // An unreachable leader does not keep the others from deleting.
-                if let Err(failure) = &answer {
-                    results.lock().extend(led.iter().map(|(one, _)| (one.clone(), Err(failure.clone()))));
-                }
-                for topic in answer.into_iter().flat_map(|answer| answer.topics) {
-                    results.lock().extend(topic.partitions.iter().map(|one| {
-                        (
-                            TopicPartition {
-                                topic: topic.name.as_str().into(),
-                                partition: one.partition_index,
-                            },
-                            check(one.error_code, None).map(|()| one.low_watermark),
-                        )
-                    }));
-                }
+                .await;
+            let mut results = results.into_inner();
+            if let Err(failure) = ended {
+                wanted.into_iter().for_each(|(partition, _)| {
+                    _ = results.entry(partition).or_insert_with(|| Err(failure.clone()))
+                });
             }
-            wanted.iter().find(is_open).map_or(Ok(()), |_| refuse(ErrorCode::NotLeaderOrFollower))
+            results
         })
-        .await;
-    let mut results = results.into_inner();
-    if let Err(failure) = ended {
-        wanted
-            .into_iter()
-            .for_each(|(partition, _)| _ = results.entry(partition).or_insert_with(|| Err(failure.clone())));
     }
-    results
+    boxed(cluster, wanted).await
 }

@@ -5,6 +5,7 @@ pub mod share;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::consumer_group_describe_response::Assignment;
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
@@ -85,15 +86,25 @@ pub async fn list_at(
     states: &[String],
     types: &[String],
 ) -> Result<Vec<ListedGroup>, Failure> {
-    let request = ListGroupsRequest::default()
-        .with_states_filter(states.iter().map(|state| text(state)).collect())
-        .with_types_filter(types.iter().map(|kind| text(kind)).collect());
-    cluster
-        .retry(|| async {
-            let response = cluster.ask_node(node, request.clone()).await?;
-            check(response.error_code, None).map(|()| response.groups)
+    fn boxed<'a>(
+        cluster: &'a Cluster,
+        node: NodeId,
+        states: &'a [String],
+        types: &'a [String],
+    ) -> BoxFuture<'a, Result<Vec<ListedGroup>, Failure>> {
+        Box::pin(async move {
+            let request = ListGroupsRequest::default()
+                .with_states_filter(states.iter().map(|state| text(state)).collect())
+                .with_types_filter(types.iter().map(|kind| text(kind)).collect());
+            cluster
+                .retry(|| async {
+                    let response = cluster.ask_node(node, request.clone()).await?;
+                    check(response.error_code, None).map(|()| response.groups)
+                })
+                .await
         })
-        .await
+    }
+    boxed(cluster, node, states, types).await
 }
 
 /// Lists the groups that `kafka-consumer-groups.sh` works on.
@@ -111,43 +122,48 @@ pub async fn list_consumer_groups(
 
 /// Describes a group of consumers, of either protocol.
 pub async fn describe(cluster: &Cluster, id: &str) -> Result<Group, Failure> {
-    let group_id = GroupId(text(id));
-    let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![group_id.clone()]);
-    let described = cluster.ask_coordinator(Coordinator::Group, id, request, |response| {
-        let group = only(response.groups, id)?;
-        check(group.error_code, group.error_message.as_deref())?;
-        Ok(group)
-    });
-    let group = match described.await {
-        Err(Failure::Client(ClientError::Unsupported { .. })) => None,
-        Err(failure)
-            if failure.code().is_some_and(|code| {
-                matches!(code, ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion)
-            }) =>
-        {
-            None
-        }
-        described => Some(described?),
-    };
-    let Some(group) = group else { return describe_classic(cluster, id).await };
-    let members = group.members.into_iter().map(|member| Member {
-        id: member.member_id.to_string(),
-        instance_id: member.instance_id.map(|id| id.to_string()).unwrap_or_default(),
-        client_id: member.client_id.to_string(),
-        host: member.client_host.to_string(),
-        assignment: partitions(&member.assignment),
-        target: partitions(&member.target_assignment),
-        epoch: Some(member.member_epoch),
-        is_upgraded: (member.member_type >= 0).then_some(member.member_type == 1),
-    });
-    Ok(Group {
-        id: id.to_owned(),
-        coordinator: coordinator(cluster, id).await?,
-        state: group.group_state.to_string(),
-        assignor: group.assignor_name.to_string(),
-        members: members.collect(),
-        epochs: Some((group.group_epoch, group.assignment_epoch)),
-    })
+    fn boxed<'a>(cluster: &'a Cluster, id: &'a str) -> BoxFuture<'a, Result<Group, Failure>> {
+        Box::pin(async move {
+            let group_id = GroupId(text(id));
+            let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![group_id.clone()]);
+            let described = cluster.ask_coordinator(Coordinator::Group, id, request, |response| {
+                let group = only(response.groups, id)?;
+                check(group.error_code, group.error_message.as_deref())?;
+                Ok(group)
+            });
+            let group = match described.await {
+                Err(Failure::Client(ClientError::Unsupported { .. })) => None,
+                Err(failure)
+                    if failure.code().is_some_and(|code| {
+                        matches!(code, ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion)
+                    }) =>
+                {
+                    None
+                }
+                described => Some(described?),
+            };
+            let Some(group) = group else { return describe_classic(cluster, id).await };
+            let members = group.members.into_iter().map(|member| Member {
+                id: member.member_id.to_string(),
+                instance_id: member.instance_id.map(|id| id.to_string()).unwrap_or_default(),
+                client_id: member.client_id.to_string(),
+                host: member.client_host.to_string(),
+                assignment: partitions(&member.assignment),
+                target: partitions(&member.target_assignment),
+                epoch: Some(member.member_epoch),
+                is_upgraded: (member.member_type >= 0).then_some(member.member_type == 1),
+            });
+            Ok(Group {
+                id: id.to_owned(),
+                coordinator: coordinator(cluster, id).await?,
+                state: group.group_state.to_string(),
+                assignor: group.assignor_name.to_string(),
+                members: members.collect(),
+                epochs: Some((group.group_epoch, group.assignment_epoch)),
+            })
+        })
+    }
+    boxed(cluster, id).await
 }
 
 async fn coordinator(cluster: &Cluster, id: &str) -> Result<(NodeId, Option<Address>), Failure> {
@@ -191,13 +207,18 @@ pub async fn describe_streams(
 
 /// Deletes a group of any type.
 pub async fn delete(cluster: &Cluster, id: &str) -> Result<(), Failure> {
-    let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(id))]);
-    cluster
-        .ask_coordinator(Coordinator::Group, id, request, |response| {
-            let result = only(response.results, id)?;
-            check(result.error_code, result.error_message.as_deref())
+    fn boxed<'a>(cluster: &'a Cluster, id: &'a str) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async move {
+            let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(id))]);
+            cluster
+                .ask_coordinator(Coordinator::Group, id, request, |response| {
+                    let result = only(response.results, id)?;
+                    check(result.error_code, result.error_message.as_deref())
+                })
+                .await
         })
-        .await
+    }
+    boxed(cluster, id).await
 }
 
 async fn describe_classic(cluster: &Cluster, id: &str) -> Result<Group, Failure> {
@@ -272,27 +293,39 @@ pub async fn committed_at(
     node: NodeId,
     ids: Vec<String>,
 ) -> Result<ByGroup<(Committed, String)>, Failure> {
-    let group = |group_id| OffsetFetchRequestGroup { group_id, topics: None, ..Default::default() };
-    let request = OffsetFetchRequest { groups: ids.into_iter().map(group).collect(), ..Default::default() };
-    // Version 10 has topic ids in place of names.
-    let response = cluster.call_in(&*cluster.elected_peer(node)?, request, 8..=9).await?;
-    let groups = response.groups.into_iter().map(|group| {
-        let (mut result, mut offsets) = (check(group.error_code, None), BTreeMap::new());
-        for topic in group.topics {
-            for found in topic.partitions {
-                result = result.and(check(found.error_code, None));
-                let leader_epoch = Some(found.committed_leader_epoch).filter(|epoch| *epoch >= 0);
-                let committed = Committed { offset: found.committed_offset, leader_epoch };
-                let partition =
-                    TopicPartition { topic: topic.name.as_str().into(), partition: found.partition_index };
-                if committed.offset >= 0 {
-                    offsets.insert(partition, (committed, found.metadata.unwrap_or_default()));
+    fn boxed(
+        cluster: &Cluster,
+        node: NodeId,
+        ids: Vec<String>,
+    ) -> BoxFuture<'_, Result<ByGroup<(Committed, String)>, Failure>> {
+        Box::pin(async move {
+            let group = |group_id| OffsetFetchRequestGroup { group_id, topics: None, ..Default::default() };
+            let request =
+                OffsetFetchRequest { groups: ids.into_iter().map(group).collect(), ..Default::default() };
+            // Version 10 has topic ids in place of names.
+            let response = cluster.call_in(&*cluster.elected_peer(node)?, request, 8..=9).await?;
+            let groups = response.groups.into_iter().map(|group| {
+                let (mut result, mut offsets) = (check(group.error_code, None), BTreeMap::new());
+                for topic in group.topics {
+                    for found in topic.partitions {
+                        result = result.and(check(found.error_code, None));
+                        let leader_epoch = Some(found.committed_leader_epoch).filter(|epoch| *epoch >= 0);
+                        let committed = Committed { offset: found.committed_offset, leader_epoch };
+                        let partition = TopicPartition {
+                            topic: topic.name.as_str().into(),
+                            partition: found.partition_index,
+                        };
+                        if committed.offset >= 0 {
+                            offsets.insert(partition, (committed, found.metadata.unwrap_or_default()));
+                        }
+                    }
                 }
-            }
-        }
-        (group.group_id, result.map(|()| offsets))
-    });
-    Ok(groups.collect())
+                (group.group_id, result.map(|()| offsets))
+            });
+            Ok(groups.collect())
+        })
+    }
+    boxed(cluster, node, ids).await
 }
 
 /// Removes members by their id and their instance id, which may be empty. One that has left already is no error.
@@ -347,37 +380,48 @@ pub async fn commit_with_metadata(
     committer: &Committer,
     offsets: &BTreeMap<TopicPartition, (Committed, String)>,
 ) -> Result<(), Failure> {
-    let mut topics: Vec<OffsetCommitRequestTopic> = Vec::new();
-    for (partition, (committed, metadata)) in offsets {
-        if topics.last().is_none_or(|topic| *topic.name != *partition.topic) {
-            let name = partition.topic.to_string();
-            topics.push(OffsetCommitRequestTopic { name, ..OffsetCommitRequestTopic::default() });
-        }
-        if let Some(topic) = topics.last_mut() {
-            topic.partitions.push(OffsetCommitRequestPartition {
-                partition_index: partition.partition,
-                committed_offset: committed.offset,
-                committed_leader_epoch: committed.leader_epoch.unwrap_or(-1),
-                committed_metadata: Some(metadata.clone()),
-                ..OffsetCommitRequestPartition::default()
-            });
-        }
-    }
-    let request = OffsetCommitRequest {
-        group_id: group.to_owned(),
-        generation_id_or_member_epoch: committer.generation,
-        member_id: committer.member_id.clone(),
-        group_instance_id: committer.instance_id.clone(),
-        topics,
-        ..OffsetCommitRequest::default()
-    };
-    cluster
-        .retry(|| async {
-            let node = cluster.find_coordinator(Coordinator::Group, group).await?;
-            // Version 10 has topic ids in place of names.
-            let response = cluster.call_in(&*cluster.elected_peer(node)?, request.clone(), 2..=9).await?;
-            let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-            partitions.try_for_each(|partition| check(partition.error_code, None))
+    fn boxed<'a>(
+        cluster: &'a Cluster,
+        group: &'a str,
+        committer: &'a Committer,
+        offsets: &'a BTreeMap<TopicPartition, (Committed, String)>,
+    ) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async move {
+            let mut topics: Vec<OffsetCommitRequestTopic> = Vec::new();
+            for (partition, (committed, metadata)) in offsets {
+                if topics.last().is_none_or(|topic| *topic.name != *partition.topic) {
+                    let name = partition.topic.to_string();
+                    topics.push(OffsetCommitRequestTopic { name, ..OffsetCommitRequestTopic::default() });
+                }
+                if let Some(topic) = topics.last_mut() {
+                    topic.partitions.push(OffsetCommitRequestPartition {
+                        partition_index: partition.partition,
+                        committed_offset: committed.offset,
+                        committed_leader_epoch: committed.leader_epoch.unwrap_or(-1),
+                        committed_metadata: Some(metadata.clone()),
+                        ..OffsetCommitRequestPartition::default()
+                    });
+                }
+            }
+            let request = OffsetCommitRequest {
+                group_id: group.to_owned(),
+                generation_id_or_member_epoch: committer.generation,
+                member_id: committer.member_id.clone(),
+                group_instance_id: committer.instance_id.clone(),
+                topics,
+                ..OffsetCommitRequest::default()
+            };
+            cluster
+                .retry(|| async {
+                    let node = cluster.find_coordinator(Coordinator::Group, group).await?;
+                    // Version 10 has topic ids in place of names.
+                    let response =
+                        cluster.call_in(&*cluster.elected_peer(node)?, request.clone(), 2..=9).await?;
+                    let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+                    partitions.try_for_each(|partition| check(partition.error_code, None))
+                })
+                .await
         })
-        .await
+    }
+    boxed(cluster, group, committer, offsets).await
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
@@ -19,14 +20,19 @@ use klamm_protocol::messages::describe_share_group_offsets::{
 };
 
 pub async fn describe(cluster: &Cluster, id: &str) -> Result<DescribedGroup, Failure> {
-    let request = ShareGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(id))]);
-    cluster
-        .ask_coordinator(Coordinator::Group, id, request, |response| {
-            let group = only(response.groups, id)?;
-            check(group.error_code, group.error_message.as_deref())?;
-            Ok(group)
+    fn boxed<'a>(cluster: &'a Cluster, id: &'a str) -> BoxFuture<'a, Result<DescribedGroup, Failure>> {
+        Box::pin(async move {
+            let request = ShareGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(id))]);
+            cluster
+                .ask_coordinator(Coordinator::Group, id, request, |response| {
+                    let group = only(response.groups, id)?;
+                    check(group.error_code, group.error_message.as_deref())?;
+                    Ok(group)
+                })
+                .await
         })
-        .await
+    }
+    boxed(cluster, id).await
 }
 
 /// Position of a share group in a partition; unknown numbers are -1.
@@ -78,26 +84,39 @@ pub async fn alter_offsets(
     group: &str,
     plan: &BTreeMap<TopicPartition, Committed>,
 ) -> Result<(), Failure> {
-    let topics = by_topic(plan.iter().map(|(one, new)| {
-        (
-            &*one.topic,
-            AlterShareGroupOffsetsRequestPartition::default()
-                .with_partition_index(one.partition)
-                .with_start_offset(new.offset),
-        )
-    }))
-    .map(|(name, partitions)| {
-        AlterShareGroupOffsetsRequestTopic::default().with_topic_name(name).with_partitions(partitions)
-    })
-    .collect();
-    let request =
-        AlterShareGroupOffsetsRequest::default().with_group_id(GroupId(text(group))).with_topics(topics);
-    cluster
-        .ask_coordinator(Coordinator::Group, group, request, |response| {
-            check(response.error_code, response.error_message.as_deref())?;
-            let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-            partitions
-                .try_for_each(|partition| check(partition.error_code, partition.error_message.as_deref()))
+    fn boxed<'a>(
+        cluster: &'a Cluster,
+        group: &'a str,
+        plan: &'a BTreeMap<TopicPartition, Committed>,
+    ) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async move {
+            let topics = by_topic(plan.iter().map(|(one, new)| {
+                (
+                    &*one.topic,
+                    AlterShareGroupOffsetsRequestPartition::default()
+                        .with_partition_index(one.partition)
+                        .with_start_offset(new.offset),
+                )
+            }))
+            .map(|(name, partitions)| {
+                AlterShareGroupOffsetsRequestTopic::default()
+                    .with_topic_name(name)
+                    .with_partitions(partitions)
+            })
+            .collect();
+            let request = AlterShareGroupOffsetsRequest::default()
+                .with_group_id(GroupId(text(group)))
+                .with_topics(topics);
+            cluster
+                .ask_coordinator(Coordinator::Group, group, request, |response| {
+                    check(response.error_code, response.error_message.as_deref())?;
+                    let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+                    partitions.try_for_each(|partition| {
+                        check(partition.error_code, partition.error_message.as_deref())
+                    })
+                })
+                .await
         })
-        .await
+    }
+    boxed(cluster, group, plan).await
 }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{InitProducerIdRequest, ProducerId};
 use parking_lot::Mutex;
@@ -109,37 +110,47 @@ impl Producer {
         topic: &str,
         config: ProducerConfig,
     ) -> Result<(Self, mpsc::UnboundedReceiver<Delivery>), Failure> {
-        let start = Instant::now();
-        let found = loop {
-            match describe(cluster, topic, &config).await {
-                Err(failure) if failure.is_retriable() && start.elapsed() < config.max_block => {
-                    sleep(TOPIC_BACKOFF).await;
+        Self::open_boxed(cluster, topic, config).await
+    }
+
+    fn open_boxed<'a>(
+        cluster: &'a Arc<Cluster>,
+        topic: &'a str,
+        config: ProducerConfig,
+    ) -> BoxFuture<'a, Result<(Self, mpsc::UnboundedReceiver<Delivery>), Failure>> {
+        Box::pin(async move {
+            let start = Instant::now();
+            let found = loop {
+                match describe(cluster, topic, &config).await {
+                    Err(failure) if failure.is_retriable() && start.elapsed() < config.max_block => {
+                        sleep(TOPIC_BACKOFF).await;
+                    }
+                    found => break found?,
                 }
-                found => break found?,
-            }
-        };
-        let (deliveries, outcome) = mpsc::unbounded_channel();
-        let mut producer = Self {
-            cluster: Arc::clone(cluster),
-            topic: Topic { name: topic.to_owned(), id: found.topic_id, recreated: Arc::default() },
-            identity: match &config.shared {
-                Some(shared) => (shared.id, 0),
-                None if config.is_idempotent => identity(cluster).await?,
-                None => (-1, -1),
-            },
-            deliveries,
-            lanes: BTreeMap::new(),
-            partitions: 0,
-            available: Vec::new(),
-            metadata_at: Instant::now(),
-            sticky: (0, 0),
-            turns: 0,
-            memory: Arc::new(Semaphore::new(config.buffer_bytes.min(Semaphore::MAX_PERMITS))),
-            config,
-        };
-        producer.learn(&found);
-        producer.choose_sticky();
-        Ok((producer, outcome))
+            };
+            let (deliveries, outcome) = mpsc::unbounded_channel();
+            let mut producer = Self {
+                cluster: Arc::clone(cluster),
+                topic: Topic { name: topic.to_owned(), id: found.topic_id, recreated: Arc::default() },
+                identity: match &config.shared {
+                    Some(shared) => (shared.id, 0),
+                    None if config.is_idempotent => identity(cluster).await?,
+                    None => (-1, -1),
+                },
+                deliveries,
+                lanes: BTreeMap::new(),
+                partitions: 0,
+                available: Vec::new(),
+                metadata_at: Instant::now(),
+                sticky: (0, 0),
+                turns: 0,
+                memory: Arc::new(Semaphore::new(config.buffer_bytes.min(Semaphore::MAX_PERMITS))),
+                config,
+            };
+            producer.learn(&found);
+            producer.choose_sticky();
+            Ok((producer, outcome))
+        })
     }
 
     /// Starts a task for each partition that has none.

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use serde::Serialize;
 use tokio_util::task::AbortOnDropHandle;
@@ -148,21 +149,32 @@ impl Chunks {
     }
 
     async fn read_from_leader(&mut self, partition: i32, from: Offset, bytes: i32) -> Result<Chunk, Failure> {
-        let key = TopicPartition { topic: Arc::clone(&self.topic), partition };
-        let known = self.leaders.get(&partition).copied();
-        if let Some(leader) = known {
-            match self.read_at(leader, &key, from, bytes).await {
-                Err(failure) if failure.is_temporary() => {}
-                read => return read,
+        self.read_from_leader_boxed(partition, from, bytes).await
+    }
+
+    fn read_from_leader_boxed(
+        &mut self,
+        partition: i32,
+        from: Offset,
+        bytes: i32,
+    ) -> BoxFuture<'_, Result<Chunk, Failure>> {
+        Box::pin(async move {
+            let key = TopicPartition { topic: Arc::clone(&self.topic), partition };
+            let known = self.leaders.get(&partition).copied();
+            if let Some(leader) = known {
+                match self.read_at(leader, &key, from, bytes).await {
+                    Err(failure) if failure.is_temporary() => {}
+                    read => return read,
+                }
             }
-        }
-        let (leader, chunk) = (self.cluster.retry(|| async {
-            let leader = self.cluster.leader(&key).await?;
-            Ok((leader, self.read_at(leader, &key, from, bytes).await?))
-        }))
-        .await?;
-        self.leaders.insert(partition, leader);
-        Ok(chunk)
+            let (leader, chunk) = (self.cluster.retry(|| async {
+                let leader = self.cluster.leader(&key).await?;
+                Ok((leader, self.read_at(leader, &key, from, bytes).await?))
+            }))
+            .await?;
+            self.leaders.insert(partition, leader);
+            Ok(chunk)
+        })
     }
 
     async fn read_at(

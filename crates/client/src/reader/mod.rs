@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
@@ -76,16 +77,21 @@ pub async fn check_topic(cluster: &Cluster, topic: &str, id: Uuid) -> Result<(),
 
 /// Offsets of all partitions of a topic, in their order.
 pub async fn extents(cluster: &Cluster, topic: &str) -> Result<Vec<Extent>, Failure> {
-    let topic_id = identify(cluster, topic).await?;
-    let ends = cluster.retry(|| ends(cluster, vec![topic.to_owned()])).await?;
-    let wanted: Vec<_> = ends.keys().map(|partition| (partition.clone(), LATEST)).collect();
-    let mut stable = list_offsets_with(cluster, wanted, has_transactions(topic)).await?;
-    let extent = |(partition, (start, end)): (TopicPartition, (Offset, Offset))| {
-        let stable = stable.remove(&partition).ok_or_else(missing)??.offset.min(end);
+    fn boxed<'a>(cluster: &'a Cluster, topic: &'a str) -> BoxFuture<'a, Result<Vec<Extent>, Failure>> {
+        Box::pin(async move {
+            let topic_id = identify(cluster, topic).await?;
+            let ends = cluster.retry(|| ends(cluster, vec![topic.to_owned()])).await?;
+            let wanted: Vec<_> = ends.keys().map(|partition| (partition.clone(), LATEST)).collect();
+            let mut stable = list_offsets_with(cluster, wanted, has_transactions(topic)).await?;
+            let extent = |(partition, (start, end)): (TopicPartition, (Offset, Offset))| {
+                let stable = stable.remove(&partition).ok_or_else(missing)??.offset.min(end);
 
-        Ok(Extent { partition, topic_id, start, stable, end })
-    };
-    ends.into_iter().map(extent).collect()
+                Ok(Extent { partition, topic_id, start, stable, end })
+            };
+            ends.into_iter().map(extent).collect()
+        })
+    }
+    boxed(cluster, topic).await
 }
 
 /// [`EARLIEST`] or [`LATEST`] offset of a partition.
@@ -168,44 +174,52 @@ impl Reader {
 
     /// Fetches until it makes progress, or fails for good.
     async fn fetch(&mut self) -> Result<(), Failure> {
-        let (index, end, is_committed) = (
-            self.extent.partition.partition,
-            self.extent.stable,
-            has_transactions(&self.extent.partition.topic),
-        );
-        let chunk = loop {
-            let failure = match self.chunks.try_read(index, self.fetched, FETCH_BYTES).await {
-                Ok(chunk) if chunk.is_deleted => self.failed(DELETED),
-                Ok(chunk) => {
-                    // The last stable offset of a new leader may be behind.
-                    let is_pending = chunk.batches.iter().any(|(batch, outcome)| {
-                        is_committed && batch.base_offset() < end && *outcome == Some(Outcome::Pending)
-                    });
-                    if chunk.next > self.fetched && !is_pending {
-                        break chunk;
+        self.fetch_boxed().await
+    }
+
+    fn fetch_boxed(&mut self) -> BoxFuture<'_, Result<(), Failure>> {
+        Box::pin(async move {
+            let (index, end, is_committed) = (
+                self.extent.partition.partition,
+                self.extent.stable,
+                has_transactions(&self.extent.partition.topic),
+            );
+            let chunk = loop {
+                let failure = match self.chunks.try_read(index, self.fetched, FETCH_BYTES).await {
+                    Ok(chunk) if chunk.is_deleted => self.failed(DELETED),
+                    Ok(chunk) => {
+                        // The last stable offset of a new leader may be behind.
+                        let is_pending = chunk.batches.iter().any(|(batch, outcome)| {
+                            is_committed && batch.base_offset() < end && *outcome == Some(Outcome::Pending)
+                        });
+                        if chunk.next > self.fetched && !is_pending {
+                            break chunk;
+                        }
+                        sleep(chunk.throttle.max(RETRY_BACKOFF)).await;
+                        continue;
                     }
-                    sleep(chunk.throttle.max(RETRY_BACKOFF)).await;
-                    continue;
+                    Err(failure) if failure.code() == Some(ErrorCode::OffsetOutOfRange) => {
+                        self.failed(TRUNCATED)
+                    }
+                    Err(failure) => failure,
+                };
+                self.check_topic().await?;
+                if !failure.is_retriable() {
+                    return Err(failure);
                 }
-                Err(failure) if failure.code() == Some(ErrorCode::OffsetOutOfRange) => self.failed(TRUNCATED),
-                Err(failure) => failure,
+                sleep(RETRY_BACKOFF).await;
             };
-            self.check_topic().await?;
-            if !failure.is_retriable() {
-                return Err(failure);
+            self.fetched = chunk.next;
+            self.has_gap |= chunk.first_gap.is_some_and(|gap| gap < end);
+            let visible = chunk.batches.into_iter().filter(|(batch, outcome)| {
+                batch.base_offset() < end && (!is_committed || *outcome != Some(Outcome::Aborted))
+            });
+            self.batches.extend(visible.map(|(batch, _)| batch));
+            if self.fetched < end {
+                self.chunks.prefetch(index, self.fetched, FETCH_BYTES);
             }
-            sleep(RETRY_BACKOFF).await;
-        };
-        self.fetched = chunk.next;
-        self.has_gap |= chunk.first_gap.is_some_and(|gap| gap < end);
-        let visible = chunk.batches.into_iter().filter(|(batch, outcome)| {
-            batch.base_offset() < end && (!is_committed || *outcome != Some(Outcome::Aborted))
-        });
-        self.batches.extend(visible.map(|(batch, _)| batch));
-        if self.fetched < end {
-            self.chunks.prefetch(index, self.fetched, FETCH_BYTES);
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     async fn check_topic(&self) -> Result<(), Failure> {
