@@ -76,7 +76,7 @@ pub(crate) fn run(
     };
     if gaps.is_none() {
         // Earlier releases neither describe nor verify their checkpoints.
-        let all = source::verify(repository, &manifest, pace)?;
+        let all = source::verify_and_mark_corrupt(repository, &manifest, pace)?;
         manifest.identities = self::identities(&all);
         run.contents.check_cluster(repository, &manifest.identities)?;
         gaps = Some(check_gaps(&all, terms)?);

@@ -69,7 +69,7 @@ fn choose(backup: &TierState, bucket: &Tiered) -> Choice {
 
 /// Changes the image and the logs, and the backup's report if there is one. `own` is the new node's store, and `kept` are
 /// topics that stay as in the backup.
-pub(crate) fn plan(
+pub(crate) fn replace_logs_from_tier(
     remote: &Remote<'_>,
     image: &mut Image,
     logs: &mut Logs,

@@ -34,7 +34,7 @@ pub(crate) fn foreign<'a>(chosen: &'a Logs, manager: &LogManager) -> Vec<&'a Arc
 }
 
 /// Replaces logs of a store by the chosen ones of other stores. The manager must be opened again afterwards.
-pub(crate) fn gather(chosen: &Logs, manager: &LogManager, pace: Pace<'_>) -> Result<()> {
+pub(crate) fn replace_logs(chosen: &Logs, manager: &LogManager, pace: Pace<'_>) -> Result<()> {
     let others = foreign(chosen, manager);
     let stage = pace.stage("merged", others.iter().map(|log| log.size_bytes()).sum());
     for log in others {

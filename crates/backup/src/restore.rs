@@ -72,7 +72,14 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
     let own = opened[0].logs();
     let identity = Identity::new(own.store().properties(), order.member);
     let extension = remote.as_ref().map(|remote| {
-        extend::plan(remote, &mut image, &mut logs, own, (backed.as_mut(), order.kept_topics), pace)
+        extend::replace_logs_from_tier(
+            remote,
+            &mut image,
+            &mut logs,
+            own,
+            (backed.as_mut(), order.kept_topics),
+            pace,
+        )
     });
     let mut extension = extension.transpose()?;
     // The bucket tells clusters apart by the id of this topic and by their own, which a configuration may repeat.
@@ -104,7 +111,7 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
 
     if let Some(target) = target {
         let ends = logs.iter().map(|(key, log)| (*key, log.offsets().log_end)).collect();
-        merge::gather(&logs, own, pace)?;
+        merge::replace_logs(&logs, own, pace)?;
         let store = own.store().clone();
         drop((logs, opened));
         founding::found(store, &identity, &image, &repairs)?;

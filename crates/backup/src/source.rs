@@ -120,7 +120,11 @@ fn read(
 
 /// Opens each checkpoint as a restore does, and reads every value. RocksDB's checksums are as old as the data, so they also
 /// reveal corruption on the node's disk.
-pub(crate) fn verify(repository: &Repository, manifest: &Manifest, pace: Pace<'_>) -> Result<Vec<Census>> {
+pub(crate) fn verify_and_mark_corrupt(
+    repository: &Repository,
+    manifest: &Manifest,
+    pace: Pace<'_>,
+) -> Result<Vec<Census>> {
     repository.check_files(manifest)?;
     let of_node = |node: &Node| {
         let scratch = scratch(repository, [node].into_iter())?;

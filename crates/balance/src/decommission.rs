@@ -14,7 +14,7 @@ use crate::plan::voters::{Departure, Quorum, check_overlap, departure, rejoins};
 use crate::plan::{Goal, Move, Plan, Snapshot, State, plan};
 use crate::rebalance::elect_preferred;
 use crate::report::{self, DRY_RUN, note, say};
-use crate::survey::{self, FETCHES_WITHIN_MS, Survey, about, is_too_new, patiently, survey};
+use crate::survey::{self, FETCHES_WITHIN_MS, Survey, about, is_too_new, retry_through_failover, survey};
 use crate::throttle::Throttle;
 use crate::tiered;
 use klamm_base::error::{CONTROLLER_ID_NOT_REGISTERED, ErrorCode};
@@ -142,7 +142,7 @@ impl Job<'_> {
         let probe = || survey::hidden_topics(self.cluster, vec![ANY_TOPIC.to_owned()]);
         if snapshot.brokers.contains_key(&node)
             && !is_up(snapshot, node)
-            && !patiently(self.cluster, probe).await?.is_empty()
+            && !retry_through_failover(self.cluster, probe).await?.is_empty()
         {
             let message = format!("Node {node} is down, and may have topics that this user cannot describe.");
             return Err(Failure::Refused { code: ErrorCode::TopicAuthorizationFailed, message });
@@ -182,7 +182,7 @@ impl Job<'_> {
 
     async fn set_cordon(&self, value: Option<&str>) -> Result<(), Failure> {
         let (name, change) = (self.node.to_string(), [(CORDON.to_owned(), value.map(str::to_owned))]);
-        patiently(self.cluster, || alter(self.cluster, Kind::Broker, &name, &change)).await
+        retry_through_failover(self.cluster, || alter(self.cluster, Kind::Broker, &name, &change)).await
     }
 
     async fn cordon(&self, is_supported: bool) -> Result<(), Failure> {
@@ -202,7 +202,11 @@ impl Job<'_> {
         }
         let began = Instant::now();
         let describe = || nodes::log_dirs(self.cluster, node, Some(Vec::new()));
-        while !patiently(self.cluster, describe).await?.iter().all(|directory| directory.is_cordoned) {
+        while !retry_through_failover(self.cluster, describe)
+            .await?
+            .iter()
+            .all(|directory| directory.is_cordoned)
+        {
             if began.elapsed() >= METADATA_DELAY {
                 note(&format!(
                     "node {node} does not confirm its cordon. Create no topics until it is unregistered."
@@ -245,7 +249,8 @@ impl Job<'_> {
     }
 
     async fn has_replicas(&self) -> Result<bool, Failure> {
-        let partitions = patiently(self.cluster, || survey::partitions(self.cluster, None)).await?;
+        let partitions =
+            retry_through_failover(self.cluster, || survey::partitions(self.cluster, None)).await?;
         Ok(partitions.iter().any(|partition| partition.replicas.contains(&self.node)))
     }
 
@@ -258,7 +263,8 @@ impl Job<'_> {
         let departure = departure(&quorum, self.node, self.auto_joins).map_err(Failure::Failed)?;
         if departure != Departure::NoVoter {
             let others = quorum.running.iter().copied().filter(|id| *id != self.node).collect();
-            let leaving = patiently(self.cluster, || survey::drained(self.cluster, &others)).await?;
+            let leaving =
+                retry_through_failover(self.cluster, || survey::drained(self.cluster, &others)).await?;
             check_overlap(&quorum, self.node, departure, &leaving).map_err(Failure::Failed)?;
         }
         Ok((quorum, departure))
@@ -275,7 +281,7 @@ impl Job<'_> {
             let Some(directory) = survey::quorum(self.cluster).await?.1.remove(&node) else { return Ok(()) };
             remove_voter(self.cluster, node, directory).await
         };
-        let removed = patiently(self.cluster, remove).await;
+        let removed = retry_through_failover(self.cluster, remove).await;
         removed.map_err(|failure| about(&format!("Cannot remove voter {node}"), failure))?;
         let began = Instant::now();
         while departure == Departure::RemoveAndWatch && began.elapsed() < REJOINS_WITHIN {
@@ -290,7 +296,7 @@ impl Job<'_> {
 
     /// A fenced broker may still run, and then fetches the metadata log.
     async fn is_running(&self) -> Result<bool, Failure> {
-        patiently(self.cluster, || self.cluster.metadata(Some(Vec::new()), false)).await?;
+        retry_through_failover(self.cluster, || self.cluster.metadata(Some(Vec::new()), false)).await?;
         Ok(self.cluster.node_ids().contains(&self.node)
             || survey::quorum(self.cluster).await?.0.hears_from(self.node))
     }
@@ -319,7 +325,7 @@ impl Job<'_> {
     async fn unregister_controller(&self) -> Result<(), Failure> {
         // Before metadata.version 4.4, the registration of a controller stays, and does no harm.
         let harmless = [CONTROLLER_ID_NOT_REGISTERED, ErrorCode::UnsupportedVersion].map(Some);
-        match patiently(self.cluster, || unregister_controller(self.cluster, self.node)).await {
+        match retry_through_failover(self.cluster, || unregister_controller(self.cluster, self.node)).await {
             Err(failure) if is_too_new(&failure) || harmless.contains(&failure.code()) => Ok(()),
             done => {
                 done.map_err(|failure| about(&format!("Cannot unregister controller {}", self.node), failure))
@@ -337,7 +343,7 @@ impl Job<'_> {
             ));
         }
         self.unregister_controller().await?;
-        match patiently(self.cluster, || unregister_broker(self.cluster, node)).await {
+        match retry_through_failover(self.cluster, || unregister_broker(self.cluster, node)).await {
             Err(failure) if failure.code() == Some(ErrorCode::BrokerIdNotRegistered) => {}
             done => done.map_err(|failure| about(&format!("Cannot unregister broker {node}"), failure))?,
         }

@@ -9,7 +9,7 @@ use crate::plan::schedule::take_next;
 use crate::plan::{Move, Partition, named};
 use crate::progress::Progress;
 use crate::report::say;
-use crate::survey::{self, about, is_too_new, patiently};
+use crate::survey::{self, about, is_too_new, retry_through_failover};
 use crate::throttle::Throttle;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TopicPartition;
@@ -68,8 +68,9 @@ impl<'a> Mover<'a> {
         let (mut pause, mut unblocked) = (PAUSE_MIN, Instant::now());
         while !pending.is_empty() || !self.running.is_empty() {
             let before = self.running.len();
-            let partitions = self.look(&self.running).await?;
-            let moving = patiently(self.cluster, || ongoing(self.cluster)).await?.into_keys().collect();
+            let partitions = self.fetch_partitions(&self.running).await?;
+            let moving =
+                retry_through_failover(self.cluster, || ongoing(self.cluster)).await?.into_keys().collect();
             let undone = self.reap(&moving, &partitions, &mut progress);
             if are_ours && !undone.is_empty() {
                 return Err(Failure::Failed(format!(
@@ -94,10 +95,10 @@ impl<'a> Mover<'a> {
     }
 
     /// The partitions of these moves. It also refreshes the list of running brokers.
-    async fn look(&self, moves: &[Move]) -> Result<BTreeMap<TopicPartition, Partition>, Failure> {
+    async fn fetch_partitions(&self, moves: &[Move]) -> Result<BTreeMap<TopicPartition, Partition>, Failure> {
         let topics: BTreeSet<_> = moves.iter().map(|step| step.id.topic.to_string()).collect();
         let read = || survey::partitions(self.cluster, Some(topics.iter().cloned().collect()));
-        let partitions = patiently(self.cluster, read).await?;
+        let partitions = retry_through_failover(self.cluster, read).await?;
         Ok(partitions.into_iter().map(|partition| (partition.id.clone(), partition)).collect())
     }
 
@@ -156,7 +157,7 @@ impl<'a> Mover<'a> {
     ) -> Result<bool, Failure> {
         let planned = moves.len();
         if planned > 0 {
-            let partitions = self.look(&moves).await?;
+            let partitions = self.fetch_partitions(&moves).await?;
             let live = self.cluster.node_ids();
             moves.retain(|step| {
                 let is_unchanged = |found: &Partition| found.replicas == step.from && found.leader.is_some();
@@ -173,7 +174,8 @@ impl<'a> Mover<'a> {
             if moves.is_empty() {
                 continue;
             }
-            let refused = patiently(self.cluster, || reassign(self.cluster, &moves, resizes)).await?;
+            let refused =
+                retry_through_failover(self.cluster, || reassign(self.cluster, &moves, resizes)).await?;
             self.running
                 .extend(moves.into_iter().filter(|step| refused.iter().all(|(id, _)| *id != step.id)));
             first_refusal("move", refused, ErrorCode::UnknownTopicOrPartition)?;
@@ -198,7 +200,8 @@ async fn reassign(
 /// Returns the partitions to their replicas before these moves, and waits until the metadata shows that.
 pub async fn cancel(cluster: &Cluster, moves: &[Move]) -> Result<(), Failure> {
     let refused =
-        patiently(cluster, || alter(cluster, moves.iter().map(|step| (&step.id, None)), true)).await?;
+        retry_through_failover(cluster, || alter(cluster, moves.iter().map(|step| (&step.id, None)), true))
+            .await?;
     let cancelled: BTreeMap<_, _> = moves
         .iter()
         .filter(|step| refused.iter().all(|(id, _)| *id != step.id))
@@ -218,7 +221,10 @@ pub async fn await_metadata(
 ) -> Result<(), Failure> {
     let began = Instant::now();
     while began.elapsed() < METADATA_DELAY
-        && !patiently(cluster, || survey::partitions(cluster, None)).await?.iter().all(&is_current)
+        && !retry_through_failover(cluster, || survey::partitions(cluster, None))
+            .await?
+            .iter()
+            .all(&is_current)
     {
         sleep(PAUSE_MIN.max(began.elapsed())).await;
     }

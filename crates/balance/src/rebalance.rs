@@ -6,7 +6,7 @@ use crate::command::Rebalance;
 use crate::mover::{self, Mover};
 use crate::plan::{Goal, Partition, Snapshot, named, plan};
 use crate::report::{self, DRY_RUN, note, say};
-use crate::survey::{self, Survey, about, patiently, survey};
+use crate::survey::{self, Survey, about, retry_through_failover, survey};
 use crate::throttle::Throttle;
 use crate::tiered;
 use klamm_base::error::ErrorCode;
@@ -131,7 +131,10 @@ pub async fn elect_preferred(
 ) -> Result<(), Failure> {
     let (mut elected, mut unavailable) = (BTreeSet::new(), Vec::new());
     for chunk in misled(snapshot, includes).chunks(ELECTIONS_PER_REQUEST) {
-        for topic in patiently(cluster, || elect(cluster, Election::Preferred, Some(chunk.to_vec()))).await? {
+        for topic in
+            retry_through_failover(cluster, || elect(cluster, Election::Preferred, Some(chunk.to_vec())))
+                .await?
+        {
             for result in topic.partition_result {
                 let id =
                     TopicPartition { topic: topic.topic.as_str().into(), partition: result.partition_id };

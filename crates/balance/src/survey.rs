@@ -47,7 +47,7 @@ pub struct Survey {
 }
 
 /// Repeats a request through a failover of the controller, or the loss of the node that was asked.
-pub async fn patiently<T, F>(cluster: &Cluster, attempt: impl Fn() -> F) -> Result<T, Failure>
+pub async fn retry_through_failover<T, F>(cluster: &Cluster, attempt: impl Fn() -> F) -> Result<T, Failure>
 where
     F: Future<Output = Result<T, Failure>>,
 {
@@ -73,7 +73,7 @@ pub fn about(subject: &str, failure: Failure) -> Failure {
 }
 
 pub async fn survey(cluster: &Cluster) -> Result<Survey, Failure> {
-    patiently(cluster, || Box::pin(read(cluster))).await
+    retry_through_failover(cluster, || Box::pin(read(cluster))).await
 }
 
 async fn read(cluster: &Cluster) -> Result<Survey, Failure> {
@@ -210,13 +210,14 @@ pub async fn configs(
 pub async fn broker_config(cluster: &Cluster, id: NodeId, keys: &[&str]) -> Result<Config, Failure> {
     let name = id.to_string();
     let mut found =
-        patiently(cluster, || async { configs(cluster, Kind::Broker, &[&name], keys).await }).await?;
+        retry_through_failover(cluster, || async { configs(cluster, Kind::Broker, &[&name], keys).await })
+            .await?;
     Ok(found.remove(&name).unwrap_or_default())
 }
 
 /// The metadata quorum, and the directory id of each voter.
 pub async fn quorum(cluster: &Cluster) -> Result<(Quorum, BTreeMap<NodeId, uuid::Uuid>), Failure> {
-    let (state, _) = patiently(cluster, || nodes::quorum(cluster)).await?;
+    let (state, _) = retry_through_failover(cluster, || nodes::quorum(cluster)).await?;
     let members = state.current_voters.iter().chain(&state.observers);
     // The leader reports its own clock as its last fetch.
     let now_ms = members.map(|member| member.last_fetch_timestamp).max().unwrap_or(0);

@@ -9,7 +9,7 @@ use indicatif::HumanBytes;
 
 use crate::plan::Move;
 use crate::report::say;
-use crate::survey::{self, Config, Survey, about, patiently};
+use crate::survey::{self, Config, Survey, about, retry_through_failover};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::NodeId;
 use klamm_client::admin::configs::{Kind, alter};
@@ -111,7 +111,7 @@ impl<'a> Throttle<'a> {
                 continue;
             }
             let lists = entries.cloned().unwrap_or_default();
-            patiently(self.cluster, || self.write_lists(&topic, &lists)).await?;
+            retry_through_failover(self.cluster, || self.write_lists(&topic, &lists)).await?;
             if entries.is_some() {
                 self.listed.insert(topic, lists);
             } else {
@@ -152,7 +152,8 @@ impl<'a> Throttle<'a> {
             return Ok(());
         }
         let name = id.to_string();
-        let altered = patiently(self.cluster, || alter(self.cluster, Kind::Broker, &name, &changes)).await;
+        let altered =
+            retry_through_failover(self.cluster, || alter(self.cluster, Kind::Broker, &name, &changes)).await;
         altered.map_err(|failure| about(&format!("Cannot change the throttle of broker {id}"), failure))
     }
 }

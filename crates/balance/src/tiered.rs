@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::plan::{Move, named};
 use crate::report::note;
-use crate::survey::{self, Config, Survey, patiently};
+use crate::survey::{self, Config, Survey, retry_through_failover};
 use klamm_activity::{Problem, Query};
 use klamm_base::types::NodeId;
 use klamm_client::admin::nodes;
@@ -63,6 +63,6 @@ async fn flaw(cluster: &Cluster, id: NodeId) -> Result<Option<Problem>, Failure>
         }));
     }
     let query = Query { probe: true, ..Query::default() };
-    let report = patiently(cluster, || nodes::activity(cluster, id, &query)).await?;
+    let report = retry_through_failover(cluster, || nodes::activity(cluster, id, &query)).await?;
     Ok(report.and_then(|report| report.probe))
 }

@@ -434,7 +434,7 @@ impl Partition {
         let last_offset = base_offset + i64::from(batch.last_offset_delta());
         let mut ops = extra;
         if let Origin::Coordinator { .. } = origin {
-            view_covers(&mut ops, self.id, last_offset + 1);
+            put_view_end(&mut ops, self.id, last_offset + 1);
         }
         let leader_epoch = inner.leader_epoch;
         let largest_timestamp =
@@ -722,7 +722,7 @@ impl Partition {
         end: Offset,
         leader_epoch: LeaderEpoch,
     ) -> Result<(), StorageError> {
-        view_covers(&mut view, self.id, end);
+        put_view_end(&mut view, self.id, end);
         let wait = {
             // A follower may have to truncate records that the view contains.
             let inner = self.inner.lock();
@@ -789,7 +789,7 @@ fn with_position(batch: BatchView, base_offset: Offset, leader_epoch: LeaderEpoc
 }
 
 /// Records that a coordinator's view covers the log up to `end`, in the write that makes it so.
-fn view_covers(ops: &mut Ops, partition: PartitionId, end: Offset) {
+fn put_view_end(ops: &mut Ops, partition: PartitionId, end: Offset) {
     ops.put(&Key::CoordinatorView { partition }, end.to_be_bytes().to_vec());
 }
 

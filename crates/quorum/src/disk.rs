@@ -31,8 +31,8 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    /// Reads the state that the core starts with. Blocks.
-    pub fn durable_state(&self) -> Result<DurableState, StorageError> {
+    /// Reads the state that the core starts with, and discards a log that the snapshot has replaced. Blocks.
+    pub fn recover_state(&self) -> Result<DurableState, StorageError> {
         let election = read_election(&self.store)?;
         let lost_writes = self.store.has_lost_synced_writes();
         let mut snapshots = self.files.list()?;

@@ -70,7 +70,7 @@ impl OfflineLog {
     /// # Errors
     /// Returns an error if they cannot be read.
     pub fn begin(&self) -> Result<(Option<SnapshotReader>, DurableState), StorageError> {
-        let durable_state = self.disk.durable_state()?;
+        let durable_state = self.disk.recover_state()?;
         let snapshot =
             durable_state.snapshot.as_ref().map(|(id, _)| self.disk.files.open(*id)).transpose()?;
         Ok((snapshot, durable_state))
@@ -133,7 +133,7 @@ impl OfflineLog {
         random: u16,
         values: impl Iterator<Item = Bytes>,
     ) -> Result<(), StorageError> {
-        let durable_state = self.disk.durable_state()?;
+        let durable_state = self.disk.recover_state()?;
         let last = durable_state.election.epoch.max(durable_state.log.last_epoch());
         self.logs.delete(CLUSTER_METADATA_TOPIC_ID, &[0], Reason::Unused)?;
         self.logs.create(CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, 0, Arc::default())?;

@@ -90,7 +90,7 @@ impl Orphans {
 }
 
 /// Deletes the expired orphans. The log must have all its records locally or in the segments of `view`.
-pub(crate) async fn sweep(
+pub(crate) async fn delete_orphans(
     tier: &Tier,
     topic: &Arc<str>,
     partition: TopicIdPartition,

@@ -97,12 +97,17 @@ impl Reclaimer {
     /// Compacts and rewrites until no worthwhile work remains. Blocks.
     pub fn pass(&self, rocks: &Rocks, now: SystemTime) -> Result<(), StorageError> {
         let mut state = self.state.lock();
-        let result = self.rounds(&mut state, rocks, now);
+        let result = self.reclaim_in_rounds(&mut state, rocks, now);
         self.disk_space.repay();
         result
     }
 
-    fn rounds(&self, state: &mut State, rocks: &Rocks, now: SystemTime) -> Result<(), StorageError> {
+    fn reclaim_in_rounds(
+        &self,
+        state: &mut State,
+        rocks: &Rocks,
+        now: SystemTime,
+    ) -> Result<(), StorageError> {
         state.compaction_time = None;
         // Compacting corrupt SST files would only fail again.
         if !self.database.compacts() {

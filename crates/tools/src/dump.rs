@@ -118,7 +118,7 @@ async fn dump(
         if is_shown(&name, pattern, true) && name != "__remote_log_metadata" {
             check(topic.error_code, None)?;
             if name != SCHEMAS_TOPIC {
-                topics += &dumper.topic(&name, topic.topic_id).await?;
+                topics += &dumper.write_topic(&name, topic.topic_id).await?;
             }
         }
     }
@@ -128,7 +128,7 @@ async fn dump(
         listed.find(|topic| topic.name.as_ref().is_some_and(|name| name.as_str() == SCHEMAS_TOPIC))
     {
         if is_shown(SCHEMAS_TOPIC, pattern, true) {
-            topics.insert_str(0, &dumper.topic(SCHEMAS_TOPIC, topic.topic_id).await?);
+            topics.insert_str(0, &dumper.write_topic(SCHEMAS_TOPIC, topic.topic_id).await?);
         } else {
             warn(&format!(
                 "the schemas are not in the dump: if its records need them, add {SCHEMAS_TOPIC} to --topic"
@@ -180,7 +180,7 @@ fn file_name(topic: &str, taken: &mut BTreeSet<String>) -> String {
 
 impl Dumper<'_> {
     /// Writes the records of a topic, and returns its part of the YAML file.
-    async fn topic(&mut self, name: &str, id: Uuid) -> Result<String, Failure> {
+    async fn write_topic(&mut self, name: &str, id: Uuid) -> Result<String, Failure> {
         // The name becomes part of a path.
         if let Some(problem) = invalid_topic_name(name) {
             return Err(Failure::Failed(problem));

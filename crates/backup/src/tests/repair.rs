@@ -277,7 +277,7 @@ fn the_most_advanced_replica_is_copied_with_its_state() {
     newer.end(TOPIC, 5, false);
     log.set_leader_epoch(2);
     append(&log, BatchBuilder::new().record(5_000, None, Some(&[2; 20_000])));
-    merge::gather(&choose(&[&base, &longer, &newer]), &base.manager, FREELY).unwrap();
+    merge::replace_logs(&choose(&[&base, &longer, &newer]), &base.manager, FREELY).unwrap();
     let reopened =
         LogManager::open(base.manager.store().clone(), Clock::virtual_at(1_000), LogSettings::default())
             .unwrap();

@@ -94,7 +94,9 @@ fn pruning_leaves_exactly_the_files_of_the_kept_backups() {
         let kept: Vec<_> =
             repository.ids().unwrap().iter().map(|id| repository.manifest(id).unwrap()).collect();
         assert_eq!(kept.len(), 2);
-        kept.iter().for_each(|manifest| drop(source::verify(&repository, manifest, FREELY).unwrap()));
+        kept.iter().for_each(|manifest| {
+            drop(source::verify_and_mark_corrupt(&repository, manifest, FREELY).unwrap())
+        });
         let used =
             kept.iter().flat_map(|one| one.files()).map(|file| running.path("backup").join(&file.object));
         let expected: std::collections::BTreeSet<_> = used.chain([foreign.clone()]).collect();
@@ -145,7 +147,7 @@ fn a_run_that_was_overtaken_publishes_and_deletes_nothing() {
     running.backup(FREELY).unwrap();
     assert_fails(earlier.prune(Some(1)), "has taken over");
     for id in repository.ids().unwrap() {
-        source::verify(&repository, &repository.manifest(&id).unwrap(), FREELY).unwrap();
+        source::verify_and_mark_corrupt(&repository, &repository.manifest(&id).unwrap(), FREELY).unwrap();
     }
 }
 
@@ -178,13 +180,13 @@ fn files_that_fail_verification_are_copied_again() {
     let mut large = contents(&running.path("backup/files"));
     large.retain(|_, bytes| bytes.len() >= LARGE);
     large.iter().take(2).for_each(|(path, bytes)| fs::write(path, vec![7; bytes.len()]).unwrap());
-    assert_fails(source::verify(&repository, &first, FREELY), "nor do 1 more files");
+    assert_fails(source::verify_and_mark_corrupt(&repository, &first, FREELY), "nor do 1 more files");
     assert_eq!(downloads(&running), 2);
     running.restore(FREELY).unwrap();
     let states = || Vec::from_iter(repository.describe().unwrap().into_iter().map(|row| row[2].clone()));
     assert_eq!(states(), ["DAMAGED", "complete"]);
     large.iter().for_each(|(path, bytes)| fs::write(path, bytes).unwrap());
-    source::verify(&repository, &first, FREELY).unwrap();
+    source::verify_and_mark_corrupt(&repository, &first, FREELY).unwrap();
     assert_eq!(states(), ["complete", "complete"]);
 }
 

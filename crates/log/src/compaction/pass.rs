@@ -142,7 +142,7 @@ impl Pass {
     pub(super) fn step(&mut self) -> Result<Step, StorageError> {
         match std::mem::replace(&mut self.phase, Phase::Over) {
             _ if self.is_obsolete() => Ok(Step { bytes: 0, committed: None, state: PassState::Obsolete }),
-            Phase::Start => self.settle(),
+            Phase::Start => self.delete_stale_view(),
             Phase::Settled => self.start_index(),
             Phase::Index { last_read, map, transactions } => self.index(last_read, map, transactions),
             Phase::Rewrite(rewrite) => self.rewrite(rewrite),
@@ -150,7 +150,7 @@ impl Pass {
         }
     }
 
-    fn settle(&mut self) -> Result<Step, StorageError> {
+    fn delete_stale_view(&mut self) -> Result<Step, StorageError> {
         self.partition().delete_view_unless_leader()?;
         self.phase = Phase::Settled;
         let committed = self.turn.lock().map(|mut inner| self.turn.commit(&mut inner, Ops::new()));
