@@ -26,11 +26,10 @@ use clap::Parser as _;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio_util::sync::CancellationToken;
 
-use crate::broker::{AdminListen, Broker, DataDirectory, RegistryListener, Settings};
-use crate::cli::{Environment, Options, bootstrap_address};
-use crate::logging::LogLevels;
-use klamm_base::clock::Clock;
+use crate::cli::{Arguments, Environment};
+use klamm_broker::{AdminListen, RegistryListener, Settings, Startup, bootstrap_address};
 use klamm_metadata::command::NewTopic;
+use klamm_server::logging::LogLevels;
 
 /// Threads of a broker's runtime. Tests run many brokers at once.
 const WORKER_THREADS: usize = 2;
@@ -115,7 +114,7 @@ impl Builder {
         config.entry("listeners".to_owned()).or_insert_with(|| "PLAINTEXT://127.0.0.1:0".to_owned());
         let overrides = config.iter().map(|(key, value)| format!("--override={key}={value}"));
         let arguments = ["klamm", "--ephemeral"].map(str::to_owned).into_iter().chain(overrides);
-        let settings = Options::try_parse_from(arguments)?.settings(&Environment::default())?;
+        let settings = Arguments::try_parse_from(arguments)?.settings(&Environment::default())?;
         let warnings = settings.warnings_for_test();
         if !warnings.is_empty() {
             return Err(warnings.join("; ").into());
@@ -123,17 +122,14 @@ impl Builder {
         for warning in &settings.warnings {
             klamm_base::warn!("{warning}");
         }
+        let settings = settings.for_broker(&BTreeMap::new(), LogLevels::default());
         Ok(Settings {
-            controllers: settings.controllers,
-            listeners: settings.listeners,
-            config: settings.broker,
-            data: DataDirectory::Temporary(settings.data_dir),
             cluster_id: None,
             topics,
             users: Vec::new(),
             acls: Vec::new(),
             admin: AdminListen::Off,
-            levels: LogLevels::default(),
+            ..settings
         })
     }
 }
@@ -149,7 +145,7 @@ fn run(
         tokio::runtime::Builder::new_multi_thread().worker_threads(WORKER_THREADS).enable_all().build()?;
     runtime.block_on(async {
         let listeners = settings.listeners.clone();
-        let broker = Box::pin(Broker::start(settings, Clock::system())).await?;
+        let broker = Startup::new(settings).start().await?;
         if report.send(Ok(bootstrap_address(&listeners, broker.kafka_addr()))).is_ok() {
             let serving = async {
                 while let Some(report) = registry.recv().await {
@@ -221,7 +217,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::broker::tests::registry::register;
+    use crate::cli::http::{Call, send};
     use klamm_client::client_config::ClientConfig;
     use klamm_client::cluster::{Bootstrap, Cluster};
     use klamm_protocol::messages::DescribeLogDirsRequest;
@@ -249,7 +245,10 @@ mod tests {
         let broker = EmbeddedBroker::builder().start().unwrap();
         let url = broker.schema_registry_url().unwrap();
         assert_eq!(broker.schema_registry_url().unwrap(), url);
-        assert_eq!(register(url, "s", "a").await["id"], 1);
+        let (url, body) = (format!("{url}/subjects/s/versions"), Some(r#"{"schema": "\"int\""}"#.into()));
+        let call = Call { method: "POST", url: &url, body, authority: None, timeout: None };
+        let (_, response) = send(call).await.unwrap();
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&response).unwrap()["id"], 1, "{response}");
     }
 
     #[test]

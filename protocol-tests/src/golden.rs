@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use bytes::{Bytes, BytesMut};
-use klamm::protocol::schema::Schema;
+use klamm_protocol::schema::Schema;
 
 /// Kind of a sample.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -11,17 +11,17 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::protocol::StrBytes;
-use klamm::broker::{AdminListen, Broker, DataDirectory, Settings};
-use klamm::clock::Clock;
-use klamm::config::BrokerConfig;
-use klamm::config::listener::listeners;
-use klamm::log::batch::BatchBuilder;
-use klamm::logging::LogLevels;
-use klamm::protocol::header::response_header_size;
-use klamm::protocol::messages::{
+use klamm_base::clock::Clock;
+use klamm_broker::{AdminListen, Broker, DataDirectory, Settings, Startup};
+use klamm_config::BrokerConfig;
+use klamm_config::listener::listeners;
+use klamm_protocol::batch::BatchBuilder;
+use klamm_protocol::header::response_header_size;
+use klamm_protocol::messages::{
     ApiVersionsRequest, CreateTopicsRequest, ListOffsetsRequest, ProduceRequest, Request, Response,
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
 };
+use klamm_server::logging::LogLevels;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -67,7 +67,7 @@ impl Server {
             admin: AdminListen::Off,
             levels: LogLevels::default(),
         };
-        let broker = Box::pin(Broker::start(settings, clock)).await.unwrap();
+        let broker = Startup { clock, ..Startup::new(settings) }.start().await.unwrap();
         Self { address: broker.kafka_addr().to_string(), broker: Some(broker) }
     }
 
@@ -292,7 +292,7 @@ pub fn request_frame_of<R: Request>(
     frame.put_i32(correlation_id);
     frame.put_i16(client_id.len().try_into().unwrap());
     frame.put_slice(client_id.as_bytes());
-    if klamm::protocol::guard::is_flexible(R::KEY, version).unwrap() {
+    if klamm_protocol::guard::is_flexible(R::KEY, version).unwrap() {
         frame.put_u8(0);
     }
     request.encode(&mut frame, version).unwrap();

@@ -57,7 +57,7 @@ Configuration:
     long_about = LONG_ABOUT,
     after_long_help = EXAMPLES
 )]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Without one, klamm serves
     #[command(subcommand)]
     pub command: Option<Action>,
@@ -136,7 +136,7 @@ impl Arguments {
 
 /// Commands other than running a broker.
 #[derive(Clone, Debug, PartialEq, Eq, Subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     /// Export the metadata log of a data directory for Kafka's tools
     ///
     /// No broker may be using the directory. `kafka-dump-log.sh --cluster-metadata-decoder --files FILE` and

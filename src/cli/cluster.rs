@@ -18,7 +18,6 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::topics::{self, SeedTopic};
 use super::{
     Arguments, ClusterOptions, CommandLine, Environment, LogFormat, NodeOptions, Settings, secrets, users,
 };
@@ -35,6 +34,7 @@ use klamm_client::{Address, Peer, PeerOptions};
 use klamm_config::key::ConfigError;
 use klamm_config::listener::{SecurityProtocol, host_port, parse_host_port};
 use klamm_config::meta_properties;
+use klamm_config::seed_topic::{self, SeedTopic};
 
 /// Time that a node gets to stop before it is killed: longer than the drain of its requests.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -256,8 +256,8 @@ impl Arguments {
         let topics: Vec<SeedTopic> = self
             .topics
             .iter()
-            .flat_map(|list| topics::split_option(list))
-            .map(topics::parse)
+            .flat_map(|list| seed_topic::split_option(list))
+            .map(seed_topic::parse)
             .collect::<Result<_, _>>()?;
         let (security, _users_file) = self.security_arguments(environment)?;
         let ports = ports(cluster)?;

@@ -3,13 +3,12 @@
 //! They ask for it with a variable, which an older klamm ignores.
 
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
-use super::{Arguments, Environment, Settings, shared, warnings};
+use super::{Arguments, Environment, Settings, shared};
 use klamm_config::key::ConfigError;
-use klamm_config::listener::{self, Listener, host_port};
-use klamm_config::{BrokerConfig, unused};
+use klamm_config::listener;
+use klamm_config::{BrokerConfig, key_warnings, unused};
 
 const VARIABLE: &str = "KLAMM_TEST_HELPER";
 const LISTENERS: &str = "listeners";
@@ -71,21 +70,9 @@ impl Settings {
     /// application's variables, are only for the log.
     #[must_use]
     pub fn warnings_for_test(&self) -> Vec<&str> {
-        let harmless = warnings::without_effect(&self.broker.layers.statics);
+        let harmless = key_warnings::without_effect(&self.broker.layers.statics);
         let is_shown = |warning: &&String| !harmless.contains(warning) && !warning.contains(shared::VARIABLE);
         self.warnings.iter().filter(is_shown).map(String::as_str).collect()
-    }
-}
-
-/// Returns the address at which a test on this machine reaches the first broker listener, which is bound to `local`.
-#[must_use]
-pub fn bootstrap_address(listeners: &[Listener], local: SocketAddr) -> String {
-    let first = listeners.iter().find(|listener| listener.kind.serves_broker());
-    match first {
-        _ if local.ip().is_unspecified() => SocketAddr::from((Ipv4Addr::LOCALHOST, local.port())).to_string(),
-        // Certificates are for names.
-        Some(listener) if listener.protocol.has_tls() => host_port(&listener.host, local.port()),
-        _ => local.to_string(),
     }
 }
 

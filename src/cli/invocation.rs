@@ -24,7 +24,7 @@ const OF_NODES: [&str; 10] = [
 
 /// Arguments and variables of a process.
 #[derive(Debug)]
-pub struct CommandLine {
+pub(crate) struct CommandLine {
     pub options: Arguments,
     pub environment: Environment,
     /// Warnings about the arguments and variables.

@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 use tempfile::NamedTempFile;
 use tokio_util::io::{ReaderStream, StreamReader};
 
-use crate::net::http::{self, Call, request, send};
+use crate::cli::http::{self, Call, request, send};
 use klamm_base::process::output;
 use klamm_config::key::ConfigError;
 
@@ -213,7 +213,7 @@ impl LabOptions {
         body: Option<String>,
     ) -> Result<String, ConfigError> {
         let timeout = if let Action::Wait { timeout, .. } = &self.action {
-            crate::faults::rule::duration(timeout).map_err(ConfigError)? + GRACE
+            klamm_server::faults::rule::duration(timeout).map_err(ConfigError)? + GRACE
         } else {
             GRACE + GRACE
         };

@@ -14,7 +14,7 @@ use klamm_config::draft::Draft;
 use klamm_config::dynamic::{self, ConfigResource};
 use klamm_config::key::ConfigError;
 use klamm_config::listener::{self, Listener, SecurityProtocol};
-use klamm_config::{BrokerConfig, file, overrides, providers, remote};
+use klamm_config::{BrokerConfig, file, key_warnings, overrides, providers, remote, seed_topic};
 use klamm_security::acl::AclParts;
 
 mod arguments;
@@ -26,49 +26,47 @@ mod cordon;
 mod environment;
 mod format;
 mod helper;
+pub(crate) mod http;
 mod import;
-mod join;
-mod metadata_dir;
-
 mod invocation;
+mod join;
 mod lab;
 mod logins;
+mod metadata_dir;
 mod node_options;
 mod protocols;
 mod registry;
 mod released;
 mod restore;
+mod run;
 mod secrets;
 mod security;
+mod serve;
 mod service;
 mod shared;
-mod topics;
 mod users;
 mod warnings;
 
-#[doc(hidden)]
-pub use arguments::{Action, Arguments};
+pub(crate) use arguments::{Action, Arguments};
 pub use arguments::{ClusterOptions, FormatOptions, LogFormat};
 pub use clients::ClientSettings;
 pub use cluster::ClusterError;
 pub use environment::Environment;
 pub use format::Formatting;
-pub use helper::bootstrap_address;
 pub use import::KafkaDirectories;
-#[doc(hidden)]
-pub use invocation::CommandLine;
+pub(crate) use invocation::CommandLine;
 #[cfg(test)]
 pub(crate) use invocation::command;
+pub use klamm_broker::bootstrap_address;
+pub use klamm_config::seed_topic::{ReplicationFactors, SeedTopic};
 pub use lab::LabOptions;
 #[doc(hidden)]
 pub use metadata_dir::publish_identity;
 use node_options::NodeOptions;
 pub use released::{Command, Invocation, Options};
+pub use run::main;
 pub use security::denied;
-pub use topics::{ReplicationFactors, SeedTopic};
-pub(crate) use topics::{parse as topic, raised_replication, split_option as split_topics};
 pub use users::User;
-pub(crate) use warnings::of_keys as key_warnings;
 
 /// Settings of a broker, from all sources.
 #[derive(Clone, Debug)]
@@ -149,7 +147,7 @@ impl Arguments {
             values.insert("advertised.listeners".to_owned(), advertised);
         }
         let raised = self.protect_listeners(&mut values, environment)?;
-        warnings::refuse(&values)?;
+        key_warnings::refuse(&values)?;
         let directories = KafkaDirectories::of(&values);
         let mut of_directory = Vec::new();
         let data_dir = self.data_dir(&values, environment, &mut of_directory)?;
@@ -160,7 +158,7 @@ impl Arguments {
             metadata_dir::check_abandoned(&values, &data_dir)?;
         }
         values.retain(|key, value| key != metadata_dir::KEY || data_dir != std::path::Path::new(value));
-        warnings.extend(warnings::collect(&values).into_iter().chain(of_directory));
+        warnings.extend(key_warnings::collect(&values).into_iter().chain(of_directory));
 
         warnings.extend(cordon::remove_partial(&mut values, &data_dir, self.data_dir.is_some()));
         if !self.ephemeral {
@@ -271,21 +269,23 @@ impl Arguments {
         warnings: &mut Vec<String>,
     ) -> Result<(Vec<SeedTopic>, ReplicationFactors), ConfigError> {
         let variable = environment.first(&["KLAMM_TOPICS", "TOPICS", "KAFKA_CREATE_TOPICS"])?;
-        let listed = variable.as_deref().map(topics::split_list).unwrap_or_default();
+        let listed = variable.as_deref().map(seed_topic::split_list).unwrap_or_default();
         let mut found: Vec<SeedTopic> = Vec::new();
         let (mut factors, default) = (ReplicationFactors::new(), broker.default_replication_factor);
-        for texts in [self.topics.iter().flat_map(|text| topics::split_option(text)).collect(), listed] {
+        for texts in [self.topics.iter().flat_map(|text| seed_topic::split_option(text)).collect(), listed] {
             // An option wins over the variable, but neither may contradict itself.
             let overriding = found.len();
             for text in texts {
-                let topic = topics::parse(text)?;
+                let topic = seed_topic::parse(text)?;
                 let resource = ConfigResource::Topic(topic.name.clone());
                 dynamic::validate(&resource, &topic.configs, broker)
                     .map_err(|error| ConfigError(format!("--topic {text}: {error}")))?;
                 match found.iter().position(|other| other.name == topic.name) {
                     None => {
-                        match topics::raised_replication(text, default) {
-                            Some(_) if is_alone => warnings.push(topics::replication_warning(text, default)),
+                        match seed_topic::raised_replication(text, default) {
+                            Some(_) if is_alone => {
+                                warnings.push(seed_topic::replication_warning(text, default))
+                            }
                             factor => factors.extend(factor.map(|factor| (topic.name.clone(), factor))),
                         }
                         found.push(topic);

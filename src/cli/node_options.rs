@@ -14,7 +14,7 @@ pub(super) const REMOTE: &str = "KLAMM_REMOTE";
 
 /// Values from the command line. The methods fall back on the variables, and validate both alike.
 #[derive(Clone, Debug, Default)]
-pub struct NodeOptions {
+pub(crate) struct NodeOptions {
     pub(super) users_file: Option<PathBuf>,
     pub(super) secrets_dir: Option<PathBuf>,
     pub(super) schema_registry: Option<String>,

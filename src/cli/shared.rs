@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{Arguments, Environment, topics};
+use super::{Arguments, Environment};
 use klamm_config::key::ConfigError;
+use klamm_config::seed_topic;
 use klamm_config::{broker, file, providers, unused};
 
 pub(super) const VARIABLE: &str = "KLAMM_SHARED_ENVIRONMENT";
@@ -38,7 +39,8 @@ enum Owner {
 /// Returns `None` for a variable that names no key.
 fn owner(name: &str, value: &str) -> Option<Owner> {
     if name == "TOPICS" {
-        let is_valid = topics::split_list(value).into_iter().all(|topic| topics::parse(topic).is_ok());
+        let is_valid =
+            seed_topic::split_list(value).into_iter().all(|topic| seed_topic::parse(topic).is_ok());
         return (!is_valid).then_some(Owner::Application);
     }
     let rest = name.strip_prefix("KAFKA_").filter(|_| !file::is_not_for_broker(name))?;

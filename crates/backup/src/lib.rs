@@ -14,7 +14,7 @@
 //!
 //! Modules:
 //!
-//! - on a node: `checkpoints` and `pauses` serve the requests in [`wire`]; `access` has a rule for who may send them;
+//! - on a node: `checkpoints` and `pauses` serve the requests in [`wire`];
 //! - `backup` runs `capture` and `upload`; `coverage` finds incomplete partitions;
 //! - `repository` is the location of backups, with a `manifest` for each; `layout` names the files of a node;
 //! - `restore` is the pipeline. Its sources are `source` (a backup) and `bucket` with `tiered` (tiered storage). `merge`
@@ -23,7 +23,6 @@
 //! - `retention` finds expired records, and `room` a lack of disk space; [`report`] has the table of partitions;
 //! - [`pace`]: throttle, progress and interruption; `parallel`: threads; `command`, `nodes`: the command lines.
 
-mod access;
 mod backup;
 mod bucket;
 mod capture;
@@ -57,7 +56,6 @@ mod tiered;
 mod upload;
 pub mod wire;
 
-pub use access::refusal_without_authorizer;
 pub use checkpoints::Checkpoints;
 pub use command::{COMMANDS, RestoreSources};
 pub use error::BackupError;

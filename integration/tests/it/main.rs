@@ -18,6 +18,7 @@ mod cluster_transactions;
 mod command_line;
 mod console_tools;
 mod data_dir;
+mod deprecated;
 mod disk_faults;
 mod doctor;
 mod frameworks_connect;

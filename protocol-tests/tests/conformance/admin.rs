@@ -4,8 +4,8 @@ use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDi
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::protocol::StrBytes;
-use klamm::protocol::messages::describe_log_dirs::DescribableLogDirTopic;
-use klamm::protocol::messages::*;
+use klamm_protocol::messages::describe_log_dirs::DescribableLogDirTopic;
+use klamm_protocol::messages::*;
 use protocol_tests::server::{Client, Server, batch};
 
 const NONE: i16 = 0;

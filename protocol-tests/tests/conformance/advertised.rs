@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use klamm::api::advertised;
+use klamm_server::api::advertised;
 use protocol_tests::server::{Client, Server, versions_request};
 
 type Ranges = BTreeMap<i16, (i16, i16)>;

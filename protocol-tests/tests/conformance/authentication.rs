@@ -4,10 +4,10 @@ use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
-use klamm::clock::Clock;
-use klamm::protocol::messages::*;
-use klamm::security::sasl::scram::{self, Hash};
-use klamm::security::tls::DevelopmentCertificates;
+use klamm_base::clock::Clock;
+use klamm_protocol::messages::*;
+use klamm_security::sasl::scram::{self, Hash};
+use klamm_security::tls::DevelopmentCertificates;
 use protocol_tests::groups::text;
 use protocol_tests::server::{Client, PATIENCE, SecuredServer, Server, versions_request};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -9,11 +9,11 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use klamm::clock::Clock;
-use klamm::protocol::header::{decode_response_header, encode_request_header};
-use klamm::protocol::messages::streams_group_heartbeat::{Subtopology, TopicInfo, Topology};
-use klamm::protocol::messages::*;
-use klamm::types::{CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID};
+use klamm_base::clock::Clock;
+use klamm_base::types::{CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID};
+use klamm_protocol::header::{decode_response_header, encode_request_header};
+use klamm_protocol::messages::streams_group_heartbeat::{Subtopology, TopicInfo, Topology};
+use klamm_protocol::messages::*;
 use protocol_tests::groups::{coordinator, group, text};
 use protocol_tests::server::{
     Client, PATIENCE, PATIENCE_MS, SecuredServer, Server, Topic, batch, reserve_port,

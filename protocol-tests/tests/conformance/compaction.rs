@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use klamm::clock::Clock;
-use klamm::log::batch::{BatchBuilder, BatchView};
-use klamm::log::compression::Compression;
-use klamm::protocol::messages::FetchRequest;
+use klamm_base::clock::Clock;
+use klamm_protocol::batch::{BatchBuilder, BatchView};
+use klamm_protocol::compression::Compression;
+use klamm_protocol::messages::FetchRequest;
 use protocol_tests::server::{Client, PATIENCE, Server, Topic};
 
 const INVALID_RECORD: i16 = 87;

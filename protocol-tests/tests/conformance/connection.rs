@@ -2,14 +2,14 @@
 
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use klamm::clock::Clock;
-use klamm::protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
+use klamm_base::clock::Clock;
+use klamm_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use protocol_tests::server::{PATIENCE_MS, Server, batch, produce_request, request_frame, versions_request};
 
 #[tokio::test]
 async fn an_unsupported_api_versions_request_is_answered_in_version_0() {
     let server = Server::start().await;
-    let newest = klamm::api::advertised().iter().find(|api| api.key == 18).unwrap().max;
+    let newest = klamm_server::api::advertised().iter().find(|api| api.key == 18).unwrap().max;
     for version in [99, -1, newest + 1] {
         let mut client = server.connect().await;
         let mut frame = Vec::from(18_i16.to_be_bytes());

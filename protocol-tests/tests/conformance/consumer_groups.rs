@@ -13,9 +13,9 @@ use kafka_protocol::messages::{
     TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
-use klamm::protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use klamm::protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
-use klamm::protocol::messages::{OffsetCommitRequest, OffsetFetchRequest};
+use klamm_protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use klamm_protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use klamm_protocol::messages::{OffsetCommitRequest, OffsetFetchRequest};
 use protocol_tests::groups::{coordinator, group, text};
 use protocol_tests::server::{Client, PATIENCE, Server, Topic, unique};
 

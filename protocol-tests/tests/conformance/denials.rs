@@ -31,21 +31,21 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use kafka_protocol::messages::read_share_group_state_request as read_state;
-use klamm::api::{ApiEntry, advertised};
-use klamm::clock::Clock;
-use klamm::protocol::header::encode_request_header;
-use klamm::protocol::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
-use klamm::protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use klamm::protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopic};
-use klamm::protocol::messages::read_share_group_state_summary::{
+use klamm_base::clock::Clock;
+use klamm_protocol::header::encode_request_header;
+use klamm_protocol::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
+use klamm_protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use klamm_protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopic};
+use klamm_protocol::messages::read_share_group_state_summary::{
     ReadStateSummaryData, ReadStateSummaryPartition,
 };
-use klamm::protocol::messages::txn_offset_commit::{
+use klamm_protocol::messages::txn_offset_commit::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
-use klamm::protocol::messages::write_share_group_state::{WriteStateData, WriteStatePartition};
-use klamm::protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
-use klamm::protocol::messages::*;
+use klamm_protocol::messages::write_share_group_state::{WriteStateData, WriteStatePartition};
+use klamm_protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
+use klamm_protocol::messages::*;
+use klamm_server::api::{ApiEntry, advertised};
 use protocol_tests::groups::{group, text};
 use protocol_tests::server::{
     Client, PATIENCE_MS, SecuredServer, Topic, batch, decode_response, versions_request,

@@ -6,7 +6,7 @@ use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::protocol::StrBytes;
-use klamm::protocol::messages::*;
+use klamm_protocol::messages::*;
 use protocol_tests::server::{PATIENCE_MS, Server, unique};
 
 const UNKNOWN: (i16, Option<&str>) = (3, Some("This server does not host this topic-partition."));

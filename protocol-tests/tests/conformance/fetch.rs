@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
 use kafka_protocol::messages::fetch_response::PartitionData;
-use klamm::log::batch::BatchView;
-use klamm::protocol::messages::{DeleteTopicsRequest, FetchRequest, FetchResponse};
+use klamm_protocol::batch::BatchView;
+use klamm_protocol::messages::{DeleteTopicsRequest, FetchRequest, FetchResponse};
 use protocol_tests::server::{Client, PATIENCE_MS, Server, Topic, batch, unique};
 
 const OFFSET_OUT_OF_RANGE: i16 = 1;

@@ -8,8 +8,8 @@ use kafka_protocol::messages::{
     DescribeClusterRequest, DescribeClusterResponse, EnvelopeRequest, EnvelopeResponse, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
-use klamm::protocol::header::{decode_response_header, encode_request_header};
-use klamm::protocol::messages::{
+use klamm_protocol::header::{decode_response_header, encode_request_header};
+use klamm_protocol::messages::{
     Body as _, CreateTopicsRequest, CreateTopicsResponse, MetadataRequest, Request,
 };
 use protocol_tests::server::{Client, PATIENCE, PATIENCE_MS, Server, unique};

@@ -1,9 +1,9 @@
 //! Messages and records as encoded by Apache Kafka's own classes, for every API and version.
 
 use bytes::{Bytes, BytesMut};
-use klamm::coordinator::group::group_record::Record;
-use klamm::protocol::guard;
-use klamm::protocol::header::{RequestHeader, encode_response_header, response_header_size};
+use klamm_coordinator::group::group_record::Record;
+use klamm_protocol::guard;
+use klamm_protocol::header::{RequestHeader, encode_response_header, response_header_size};
 use protocol_tests::golden::{self, Kind, Sample};
 use protocol_tests::served::SERVED;
 
@@ -101,7 +101,7 @@ fn every_served_message_is_encoded_as_in_kafka() {
 
 macro_rules! check_records {
     ($folder:literal: $($record:ident)*) => {
-        [$((stringify!($record), golden::check_record::<klamm::metadata::metadata_record::$record>($folder))),*]
+        [$((stringify!($record), golden::check_record::<klamm_records::metadata_record::$record>($folder))),*]
     };
 }
 
@@ -208,7 +208,7 @@ fn check_group_records(kinds: &[&str]) -> usize {
 
 #[test]
 fn every_advertised_version_is_tested() {
-    for api in klamm::api::advertised() {
+    for api in klamm_server::api::advertised() {
         let served = SERVED.iter().find(|served| served.key == api.key);
         let versions = served.unwrap_or_else(|| panic!("{} is not in served.rs", api.name)).versions.clone();
         // Produce advertises versions that are refused, as librdkafka needs them (KAFKA-18659).

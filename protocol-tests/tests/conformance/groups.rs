@@ -14,11 +14,11 @@ use kafka_protocol::messages::{
     LeaveGroupRequest, ListGroupsRequest, OffsetDeleteRequest, SyncGroupRequest, SyncGroupResponse,
 };
 use kafka_protocol::protocol::StrBytes;
-use klamm::protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use klamm::protocol::messages::offset_fetch::{
+use klamm_protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use klamm_protocol::messages::offset_fetch::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics, OffsetFetchResponsePartitions,
 };
-use klamm::protocol::messages::{OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest};
+use klamm_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest};
 use protocol_tests::groups::{coordinator, group, text};
 use protocol_tests::server::{Client, Server, Topic, decode_response, unique};
 use uuid::Uuid;

@@ -4,9 +4,9 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
-use klamm::clock::Clock;
-use klamm::log::batch::BatchBuilder;
-use klamm::protocol::messages::{DeleteRecordsRequest, ListOffsetsRequest, OffsetForLeaderEpochRequest};
+use klamm_base::clock::Clock;
+use klamm_protocol::batch::BatchBuilder;
+use klamm_protocol::messages::{DeleteRecordsRequest, ListOffsetsRequest, OffsetForLeaderEpochRequest};
 use protocol_tests::server::{Client, PATIENCE_MS, Server, Topic, batch, unique};
 
 const OFFSET_OUT_OF_RANGE: i16 = 1;

@@ -14,7 +14,6 @@ mod compaction;
 mod connection;
 mod consumer_groups;
 mod denials;
-mod deprecated;
 mod errors;
 mod fetch;
 mod forwarding;

@@ -7,10 +7,10 @@ use kafka_protocol::messages::describe_topic_partitions_request::{Cursor, TopicR
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{TopicName, TransactionalId};
 use kafka_protocol::protocol::StrBytes;
-use klamm::clock::Clock;
-use klamm::log::batch::BatchBuilder;
-use klamm::protocol::messages::describe_log_dirs::DescribableLogDirTopic;
-use klamm::protocol::messages::{
+use klamm_base::clock::Clock;
+use klamm_protocol::batch::BatchBuilder;
+use klamm_protocol::messages::describe_log_dirs::DescribableLogDirTopic;
+use klamm_protocol::messages::{
     DescribeClusterRequest, DescribeLogDirsRequest, DescribeProducersRequest, DescribeTopicPartitionsRequest,
     InitProducerIdRequest, MetadataRequest, MetadataResponse,
 };

@@ -5,10 +5,10 @@ use std::sync::LazyLock;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
-use klamm::clock::Clock;
-use klamm::log::batch::{BatchBuilder, set_crc};
-use klamm::log::compression::Compression;
-use klamm::protocol::messages::{ApiVersionsRequest, ProduceResponse};
+use klamm_base::clock::Clock;
+use klamm_protocol::batch::{BatchBuilder, set_crc};
+use klamm_protocol::compression::Compression;
+use klamm_protocol::messages::{ApiVersionsRequest, ProduceResponse};
 use protocol_tests::server::{Server, Topic, batch, decode_response, produce_request, request_frame, unique};
 
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
@@ -184,7 +184,7 @@ async fn only_admin_clients_write_to_internal_topics() {
     let topic = Topic { name: "__consumer_offsets".to_owned(), id: uuid::Uuid::nil() };
     let metadata = kafka_protocol::messages::metadata_request::MetadataRequestTopic::default()
         .with_name(Some(topic.wire_name()));
-    let metadata = klamm::protocol::messages::MetadataRequest::default()
+    let metadata = klamm_protocol::messages::MetadataRequest::default()
         .with_topics(Some(vec![metadata]))
         .with_allow_auto_topic_creation(true);
     assert_eq!(client.call(4, &metadata).await.topics[0].error_code, 0);

@@ -14,8 +14,8 @@ use kafka_protocol::messages::{
     DescribeClientQuotasRequest, FetchRequest, FetchResponse, MetadataRequest, ProduceRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
-use klamm::clock::Clock;
-use klamm::protocol::messages::ApiVersionsRequest;
+use klamm_base::clock::Clock;
+use klamm_protocol::messages::ApiVersionsRequest;
 use protocol_tests::server::{
     Client, PATIENCE_MS, Server, Topic, batch, produce_request, request_frame_of, unique,
 };

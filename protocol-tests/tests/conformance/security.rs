@@ -7,7 +7,7 @@ use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::describe_user_scram_credentials_request::UserName;
 use kafka_protocol::protocol::StrBytes;
-use klamm::protocol::messages::*;
+use klamm_protocol::messages::*;
 use protocol_tests::server::{Client, Server, unique};
 
 const ILLEGAL_SASL_STATE: i16 = 34;

@@ -14,12 +14,12 @@ use kafka_protocol::messages::{
     ListGroupsRequest, ShareGroupDescribeRequest, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
     TopicName,
 };
-use klamm::protocol::messages::describe_share_group_offsets::{
+use klamm_protocol::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
     DescribeShareGroupOffsetsResponseGroup,
 };
-use klamm::protocol::messages::offset_fetch::OffsetFetchRequestGroup;
-use klamm::protocol::messages::{DescribeShareGroupOffsetsRequest, OffsetFetchRequest};
+use klamm_protocol::messages::offset_fetch::OffsetFetchRequestGroup;
+use klamm_protocol::messages::{DescribeShareGroupOffsetsRequest, OffsetFetchRequest};
 use protocol_tests::groups::{coordinator, group, text};
 use protocol_tests::server::{Client, PATIENCE, Server, Topic, batch, unique};
 

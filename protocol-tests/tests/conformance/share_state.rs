@@ -16,17 +16,17 @@ use kafka_protocol::messages::{
     DeleteShareGroupStateRequest, FetchRequest, FindCoordinatorRequest, InitializeShareGroupStateRequest,
     MetadataRequest, ReadShareGroupStateRequest, TopicName,
 };
-use klamm::coordinator::share_state::share_state_record::{Record, Value};
-use klamm::coordinator::share_state::types::SharePartition;
-use klamm::log::batch::BatchView;
-use klamm::protocol::messages::read_share_group_state_summary::{
+use klamm_base::types::{SHARE_GROUP_STATE_TOPIC, coordinator_partition};
+use klamm_coordinator::share_state::share_state_record::{Record, Value};
+use klamm_coordinator::share_state::types::SharePartition;
+use klamm_protocol::batch::BatchView;
+use klamm_protocol::messages::read_share_group_state_summary::{
     ReadStateSummaryData, ReadStateSummaryPartition, ReadStateSummaryPartitionResult,
 };
-use klamm::protocol::messages::write_share_group_state::{
+use klamm_protocol::messages::write_share_group_state::{
     WriteStateBatch, WriteStateData, WriteStatePartition,
 };
-use klamm::protocol::messages::{ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest};
-use klamm::types::{SHARE_GROUP_STATE_TOPIC, coordinator_partition};
+use klamm_protocol::messages::{ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest};
 use protocol_tests::groups::text;
 use protocol_tests::server::{Client, Server, unique};
 use uuid::Uuid;

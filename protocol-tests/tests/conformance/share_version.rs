@@ -9,10 +9,10 @@ use kafka_protocol::messages::{
     AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, ShareGroupDescribeRequest,
     ShareGroupHeartbeatRequest, UpdateFeaturesRequest,
 };
-use klamm::error::ErrorCode;
-use klamm::protocol::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
-use klamm::protocol::messages::share_fetch::{ShareFetchPartition, ShareFetchTopic};
-use klamm::protocol::messages::{
+use klamm_base::error::ErrorCode;
+use klamm_protocol::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
+use klamm_protocol::messages::share_fetch::{ShareFetchPartition, ShareFetchTopic};
+use klamm_protocol::messages::{
     DescribeShareGroupOffsetsRequest, ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareFetchRequest,
     ShareFetchResponse,
 };

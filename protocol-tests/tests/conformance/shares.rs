@@ -15,15 +15,15 @@ use kafka_protocol::messages::{
     DeleteShareGroupOffsetsRequest, FetchRequest, FindCoordinatorRequest, GroupId,
     IncrementalAlterConfigsRequest, ShareGroupHeartbeatRequest, TopicName,
 };
-use klamm::clock::Clock;
-use klamm::error::ErrorCode;
-use klamm::log::batch::{BatchBuilder, BatchView, RecordView};
-use klamm::protocol::messages::share_acknowledge::{ShareAcknowledgePartition, ShareAcknowledgeTopic};
-use klamm::protocol::messages::share_fetch::{
+use klamm_base::clock::Clock;
+use klamm_base::error::ErrorCode;
+use klamm_protocol::batch::{BatchBuilder, BatchView, RecordView};
+use klamm_protocol::messages::share_acknowledge::{ShareAcknowledgePartition, ShareAcknowledgeTopic};
+use klamm_protocol::messages::share_fetch::{
     ShareAcknowledgementBatch, ShareFetchPartition, ShareFetchPartitionData, ShareFetchTopic,
     ShareForgottenTopic,
 };
-use klamm::protocol::messages::{
+use klamm_protocol::messages::{
     ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareFetchRequest, ShareFetchResponse,
 };
 use protocol_tests::groups::text;

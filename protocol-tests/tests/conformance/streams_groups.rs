@@ -10,16 +10,16 @@ use kafka_protocol::messages::{
     ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, DescribeGroupsRequest,
     IncrementalAlterConfigsRequest, JoinGroupRequest, ListGroupsRequest, MetadataRequest, TopicName,
 };
-use klamm::protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use klamm::protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
-use klamm::protocol::messages::streams_group_describe::DescribedGroup;
-use klamm::protocol::messages::streams_group_heartbeat::{
+use klamm_protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use klamm_protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use klamm_protocol::messages::streams_group_describe::DescribedGroup;
+use klamm_protocol::messages::streams_group_heartbeat::{
     CopartitionGroup, Endpoint, KeyValue, Subtopology, TaskIds, TaskOffset, TopicInfo, Topology,
 };
-use klamm::protocol::messages::streams_group_topology_description_update::{
+use klamm_protocol::messages::streams_group_topology_description_update::{
     TopologyDescription, TopologyDescriptionNode, TopologyDescriptionSubtopology,
 };
-use klamm::protocol::messages::{
+use klamm_protocol::messages::{
     OffsetCommitRequest, OffsetFetchRequest, StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest,
     StreamsGroupHeartbeatResponse, StreamsGroupTopologyDescriptionUpdateRequest,
 };

@@ -13,13 +13,13 @@ use kafka_protocol::messages::{
     InitProducerIdResponse, ListOffsetsRequest, ListTransactionsRequest, TopicName, TransactionalId,
 };
 use kafka_protocol::protocol::StrBytes;
-use klamm::log::batch::{BatchBuilder, BatchView, TRANSACTIONAL};
-use klamm::protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
-use klamm::protocol::messages::txn_offset_commit::{
+use klamm_protocol::batch::{BatchBuilder, BatchView, TRANSACTIONAL};
+use klamm_protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use klamm_protocol::messages::txn_offset_commit::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
-use klamm::protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
-use klamm::protocol::messages::{OffsetFetchRequest, TxnOffsetCommitRequest, WriteTxnMarkersRequest};
+use klamm_protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
+use klamm_protocol::messages::{OffsetFetchRequest, TxnOffsetCommitRequest, WriteTxnMarkersRequest};
 use protocol_tests::server::{Client, PATIENCE_MS, Server, Topic, produce_request, unique};
 
 const NONE: i16 = 0;
@@ -122,7 +122,7 @@ impl Producer {
         BatchBuilder::new()
             .attributes(TRANSACTIONAL)
             .producer(self.id, self.epoch, self.sequence)
-            .record(klamm::clock::Clock::system().now_ms(), None, Some(value.as_bytes()))
+            .record(klamm_base::clock::Clock::system().now_ms(), None, Some(value.as_bytes()))
             .build()
     }
 
@@ -590,7 +590,7 @@ async fn requests_of_producers_are_checked() {
     assert_eq!(producer.produce(12, &topic, "a").await, NONE);
     let plain = BatchBuilder::new()
         .producer(producer.id, producer.epoch, producer.sequence)
-        .record(klamm::clock::Clock::system().now_ms(), None, None)
+        .record(klamm_base::clock::Clock::system().now_ms(), None, None)
         .build();
     let request = produce_request(12, &topic, 0, Some(plain));
     assert_eq!(code(producer.client.call(12, &request).await), INVALID_TXN_STATE);

@@ -2,7 +2,7 @@
 //! must get a response that can be decoded in that version.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
-use klamm::protocol::header::response_header_size;
+use klamm_protocol::header::response_header_size;
 use protocol_tests::golden::{self, Kind};
 use protocol_tests::served::SERVED;
 use protocol_tests::server::{Client, Server};
@@ -26,7 +26,7 @@ fn frame(key: i16, version: i16, header_version: i16, body: &[u8]) -> BytesMut {
 fn wants_no_answer(key: i16, version: i16, body: &Bytes) -> bool {
     let mut body = body.clone();
     key == PRODUCE && {
-        let request = <klamm::protocol::messages::ProduceRequest as klamm::protocol::messages::Body>::decode(
+        let request = <klamm_protocol::messages::ProduceRequest as klamm_protocol::messages::Body>::decode(
             &mut body, version,
         );
         request.unwrap().acks == 0
@@ -34,7 +34,7 @@ fn wants_no_answer(key: i16, version: i16, body: &Bytes) -> bool {
 }
 
 async fn ask(client: &mut Client, key: i16, version: i16, request: &golden::Sample) {
-    let name = klamm::protocol::guard::api_name(key).unwrap();
+    let name = klamm_protocol::guard::api_name(key).unwrap();
     client.send_frame(&frame(key, version, request.number, &request.bytes)).await;
     let Some(mut answer) = client.receive_frame().await else {
         panic!("{name} version {version}: connection closed without a response: {:?}", request.bytes)
@@ -51,7 +51,7 @@ async fn ask(client: &mut Client, key: i16, version: i16, request: &golden::Samp
 async fn every_version_of_every_api_is_answered() {
     let server = Server::start().await;
     let (mut versions, mut requests) = (0, 0);
-    for api in klamm::api::advertised() {
+    for api in klamm_server::api::advertised() {
         let mut client = server.connect().await;
         let samples = golden::load("messages", api.name);
         for version in api.served_from..=api.max {
@@ -78,7 +78,7 @@ async fn every_version_of_every_api_is_answered() {
 async fn advertised_versions_equal_those_of_apache_kafka() {
     let server = Server::start().await;
     let mut client = server.connect().await;
-    let request = klamm::protocol::messages::ApiVersionsRequest::default();
+    let request = klamm_protocol::messages::ApiVersionsRequest::default();
     let answer = client.call(0, &request).await;
     let shown: Vec<_> =
         answer.api_keys.iter().map(|api| (api.api_key, api.min_version, api.max_version)).collect();

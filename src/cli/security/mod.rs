@@ -10,7 +10,7 @@ use super::protocols::{self, Protocols, Raised, listener_key};
 use super::secrets::Secrets;
 use super::users::{self, User};
 use super::{Arguments, Environment, NodeOptions, logins};
-use crate::net::http;
+use crate::cli::http;
 use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
 use klamm_config::key::ConfigError;

@@ -1,0 +1,133 @@
+//! HTTP servers: one for the console, Prometheus metrics and health checks, and one for the schema registry.
+
+mod access;
+pub(crate) mod console;
+mod denied;
+mod index;
+pub mod lease;
+mod origin;
+pub(crate) mod registry;
+mod server;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::{RawQuery, State};
+use axum::http::{StatusCode, header};
+use axum::middleware::from_fn_with_state;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodRouter, any, get};
+
+use access::{Guard, Permission};
+use klamm_base::metrics::HTTP_LISTENER;
+use klamm_base::process::descriptors::Descriptors;
+use klamm_security::acl::Operation;
+use klamm_server::exporter::Exporter;
+use klamm_server::exporter::scrape::scrape;
+use klamm_server::net::sockets::Sockets;
+use klamm_server::net::tls::ListenerTls;
+use klamm_server::node::BrokerHandles;
+use klamm_server::node::readiness::Progress;
+use klamm_storage::Health;
+use server::Limits;
+
+pub(crate) use access::HttpUsers;
+pub(crate) use origin::Hosts;
+
+/// Content type of Prometheus' text format.
+const METRICS_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+/// State of the HTTP server.
+pub(crate) struct Admin {
+    pub(crate) broker: Arc<BrokerHandles>,
+    /// Listeners whose users may connect from other machines.
+    pub(crate) users: Arc<HttpUsers>,
+    pub(crate) hosts: Arc<Hosts>,
+    /// Routes of the lab, with their own state.
+    pub(crate) routes: Option<Router>,
+    /// Certificates for HTTPS.
+    pub(crate) tls: Option<Arc<ListenerTls>>,
+    /// Progress of the startup.
+    pub(crate) progress: Arc<Progress>,
+    pub(crate) exporter: Arc<Exporter>,
+    pub(crate) console: Option<Arc<console::Served>>,
+}
+
+/// Serves until the broker stops. Starts before the broker is ready.
+pub(crate) async fn run(sockets: Sockets, admin: Admin) {
+    let tls = admin.tls.clone();
+    let (broker, lab) = (Arc::clone(&admin.broker), admin.routes.clone().filter(Router::has_routes));
+    let mut permissions: Vec<_> = routes().iter().map(|(path, permission, _)| (*path, *permission)).collect();
+    permissions.extend(lab.is_some().then_some(LAB));
+    if !(admin.hosts.trusts_loopback && sockets.local().ip().to_canonical().is_loopback()) {
+        admin.users.announce(sockets.local(), broker.access.is_some(), &permissions);
+    }
+    if admin.users.is_secured {
+        // Alerts on an increase need the counters before the first failure.
+        broker.metrics.listener(HTTP_LISTENER);
+    }
+    let admin = Arc::new(admin);
+    let guard = |(path, permission)| {
+        from_fn_with_state(Guard { admin: Arc::clone(&admin), path, permission }, access::guard)
+    };
+    let mut router = lab.map(|lab| lab.route_layer(guard(LAB))).unwrap_or_default();
+    for (path, permission, route) in routes() {
+        let route = route.with_state(Arc::clone(&admin));
+        // The console has rules of its own, so `index` applies the guard itself.
+        router = router.route(path, if path == "/" { route } else { route.layer(guard((path, permission))) });
+    }
+    let router = router.fallback_service(any(console::fallback).with_state(Arc::clone(&admin)));
+    let connections_max = usize::try_from(Descriptors::now().admin).unwrap_or(usize::MAX);
+    let limits =
+        Limits { connections_max, head_bytes_max: 16 << 10, request: Duration::from_secs(1), quota: None };
+    server::serve(sockets, router, broker, tls, limits).await;
+}
+
+/// All routes but the lab's, each with the permission that it requires.
+fn routes() -> [(&'static str, Permission, MethodRouter<Arc<Admin>>); 5] {
+    [
+        ("/healthz", Permission::Open, get(health)),
+        ("/readyz", Permission::Open, get(ready)),
+        ("/", Permission::Monitor, get(index::index)),
+        ("/metrics", Permission::Monitor, get(metrics)),
+        // It names users, hosts and topics regardless of their ACLs. With ALTER, a user can create any ACL anyway.
+        ("/denied", Permission::Cluster(Operation::Alter), get(denied::denied)),
+    ]
+}
+
+/// Permission of all routes of the lab, which reads every record and breaks requests.
+const LAB: (&str, Permission) = ("/lab", Permission::Cluster(Operation::All));
+
+/// All paths.
+#[cfg(feature = "test-util")]
+pub fn paths() -> Vec<&'static str> {
+    routes().into_iter().map(|(path, ..)| path).collect()
+}
+
+/// Fails only when a restart is the remedy. Temporary problems are reported in the body.
+async fn health(State(admin): State<Arc<Admin>>) -> Response {
+    let health = admin.broker.logs.store().health().borrow().clone();
+    match (health.is_sound(), health.is_broken()) {
+        (true, _) => "ok\n".into_response(),
+        (false, false) => format!("alive, but {health}\n").into_response(),
+        (false, true) => (StatusCode::SERVICE_UNAVAILABLE, format!("{health}\n")).into_response(),
+    }
+}
+
+/// `?exclude=disk-space` is for routing: a node with a full disk still serves reads, and the deletions that free it.
+async fn ready(State(admin): State<Arc<Admin>>, RawQuery(query): RawQuery) -> Response {
+    let may_be_full = query.is_some_and(|query| query.split('&').any(|pair| pair == "exclude=disk-space"));
+    let suffices = if may_be_full { Health::accepts_metadata } else { Health::accepts_records };
+    match admin.progress.why_not_ready_for(&admin.broker, suffices) {
+        None => "ready\n".into_response(),
+        Some(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")).into_response(),
+    }
+}
+
+async fn metrics(State(admin): State<Arc<Admin>>) -> Response {
+    match scrape(Arc::clone(&admin.exporter)).await {
+        Ok(text) => ([(header::CONTENT_TYPE, METRICS_CONTENT_TYPE)], text).into_response(),
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
+    }
+}

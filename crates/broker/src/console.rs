@@ -1,0 +1,72 @@
+//! Connects the web console to a node.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use super::Node;
+use crate::admin::Hosts;
+use crate::admin::console::{Policy, Served};
+use klamm_client::cluster::Cluster;
+use klamm_config::{BrokerConfig, ConfigError};
+use klamm_console::{Console, Listener, Mode, NodeInfo, Settings};
+use klamm_registry_client::Client;
+use klamm_server::node::StartError;
+
+/// The console's settings, with a client of the external registry.
+pub(super) struct Prepared(Settings, Option<Arc<Client>>);
+
+/// Names under which browsers may open the node's HTTP ports.
+pub(super) fn hosts(console: Option<&Prepared>, info: &NodeInfo, config: &BrokerConfig) -> Arc<Hosts> {
+    let mut hosts = console.map(|console| console.0.hosts.clone()).unwrap_or_default();
+    hosts.extend(info.listeners.iter().filter_map(|Listener { host, .. }| host.clone()));
+    hosts.extend(klamm_base::platform::host_name());
+    Arc::new(Hosts { names: hosts, trusts_loopback: config.is_enabled("klamm.http.trust.loopback") })
+}
+
+impl Prepared {
+    pub(super) async fn new(mut settings: Settings) -> Result<Self, StartError> {
+        let Some(registry) = settings.registry.take() else { return Ok(Self(settings, None)) };
+        let client = Client::new(registry)
+            .await
+            .map_err(|error| ConfigError(format!("--console-schema-registry: {error}")))?;
+        Ok(Self(settings, Some(Arc::new(client))))
+    }
+
+    /// False for a dedicated controller, which has no listener that the console could be a client of.
+    pub(super) fn is_served(&self, info: &NodeInfo) -> bool {
+        let Self(Settings { mode, .. }, registry) = self;
+        let is_configured = mode.is_some() || registry.is_some();
+        if info.listeners.is_empty() && is_configured {
+            klamm_base::warn!(
+                "a dedicated controller has no console, so the --console options have no effect: open it on a broker"
+            );
+        }
+        !info.listeners.is_empty()
+    }
+
+    /// The console of a broker whose HTTP port has this address.
+    pub(super) fn serve(self, node: &Node, info: NodeInfo, address: SocketAddr) -> Served {
+        let Self(Settings { mode, .. }, registry) = self;
+        // The console shows what applications see, so it has their listener's logins, as the registry does.
+        let (applications, entry) = (&node.registry, node.clone());
+        Served {
+            console: Arc::new(Console::new(info, mode == Some(Mode::ReadOnly), registry)),
+            policy: Policy {
+                needs_login: applications.users.is_secured,
+                needs_encryption: node.admin.tls.is_some(),
+                is_explicit: mode.is_some(),
+                is_on_loopback: address.ip().to_canonical().is_loopback(),
+            },
+            users: Arc::clone(&applications.users),
+            trusts_certificates: node
+                .admin
+                .tls
+                .as_ref()
+                .zip(applications.tls.as_ref())
+                .is_some_and(|(one, other)| Arc::ptr_eq(one, other)),
+            connect: Box::new(move |caller, config| {
+                Box::pin(Cluster::over(entry.transport(caller), entry.address.clone(), config))
+            }),
+        }
+    }
+}

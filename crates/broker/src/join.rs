@@ -1,0 +1,176 @@
+//! Completes the settings of a node that restarts or joins a cluster: its id, the cluster id, and the controllers.
+
+use std::net::{IpAddr, UdpSocket};
+use std::sync::Arc;
+
+use super::settings::Settings;
+use klamm_base::clock::Clock;
+use klamm_config::BrokerConfig;
+use klamm_config::cluster::Controllers;
+use klamm_config::key::ConfigError;
+use klamm_config::listener::{self, Listener};
+use klamm_config::meta_properties::MetaProperties;
+use klamm_server::node::cluster::discovery::{
+    Questions, check_node_secret, find, has_node_secret, warn_if_unreachable,
+};
+use klamm_server::node::{BrokerHandles, StartError};
+
+/// Completes the settings from the data directory or, if that is empty, from the cluster.
+pub(super) async fn resolve(
+    settings: Settings,
+    owner: Option<&MetaProperties>,
+    clock: &Clock,
+) -> Result<Settings, StartError> {
+    let is_chosen = settings.config.layers.get("node.id").is_none();
+    let settings = match owner {
+        // Without a configured id, the node keeps that of its directory.
+        Some(owner) if is_chosen && owner.node_id != settings.config.node_id => {
+            let config = with_node_id(&settings.config, owner.node_id)?;
+            Settings { config: Arc::unwrap_or_clone(config), ..settings }
+        }
+        _ => settings,
+    };
+    if owner.is_some() || matches!(settings.controllers, Controllers::Fixed(_)) {
+        Box::pin(check_node_secret(&settings.config, &settings.controllers, clock)).await?;
+    }
+    let formatted = owner.and_then(|owner| owner.initial_controllers.clone());
+    if let Some(controllers) = formatted.filter(|controllers| !controllers.is_empty()) {
+        return Ok(Settings { controllers: Controllers::Formatted(controllers), ..settings });
+    }
+    let Controllers::Bootstrap(servers) = &settings.controllers else { return Ok(settings) };
+    if owner.is_some() {
+        return Ok(settings);
+    }
+    let config = &settings.config;
+    let has_options = !settings.acls.is_empty() || has_node_secret(config);
+    let enforces_acls = has_options.then_some(config.security()?.has_authorizer());
+    let found = find(servers, Questions { ticket: is_chosen, enforces_acls }, config, clock).await?;
+    if let Some(expected) = settings.cluster_id.as_ref().filter(|expected| **expected != found.id) {
+        return Err(StartError::Join(format!(
+            "its id is {}, not {expected}: correct the address or CLUSTER_ID",
+            found.id
+        )));
+    }
+    if config.controller_quorum_auto_join_enable {
+        check_addresses(config, &settings.listeners, &found.controllers).await?;
+    }
+    Box::pin(warn_if_unreachable(&found.controllers, servers, config, clock)).await;
+    let config = if is_chosen {
+        let free = found.free_id().unwrap_or(settings.config.node_id);
+        Arc::unwrap_or_clone(with_node_id(&settings.config, free)?)
+    } else {
+        settings.config
+    };
+    klamm_base::info!(cluster = found.id, node = config.node_id, "joining cluster");
+    Ok(Settings {
+        config,
+        cluster_id: settings.cluster_id.or(Some(found.id)),
+        controllers: Controllers::Bootstrap(found.controllers),
+        ..settings
+    })
+}
+
+/// Warns if the metadata log has other voters than the configuration. As in Kafka, the log wins.
+pub(super) fn warn_of_other_voters(handles: &BrokerHandles) {
+    let (config, quorum) = (handles.metadata.broker_config(), handles.metadata.quorum());
+    let warning = quorum.status().and_then(|status| other_voters(&config, status.voters));
+    if let Some(warning) = warning {
+        klamm_base::warn!("{warning}");
+    }
+}
+
+fn other_voters(config: &BrokerConfig, stored: usize) -> Option<String> {
+    let configured = config.quorum_voters().len();
+    (configured > 0 && configured != stored).then(|| {
+        format!(
+            "controller.quorum.voters has no effect: it names {configured} voter(s), but the data directory belongs to \
+             a cluster with {stored}. To stay in that cluster, remove the key, and let new nodes --join it. To be part \
+             of the configured cluster, start with another, empty data directory, and keep this one"
+        )
+    })
+}
+
+fn with_node_id(config: &BrokerConfig, id: i32) -> Result<Arc<BrokerConfig>, StartError> {
+    config.with_node_id(id).map(Arc::new).map_err(|error: ConfigError| StartError::Join(error.0))
+}
+
+/// A voter that the others cannot reach would cost the cluster its quorum at the next election.
+async fn check_addresses(
+    config: &BrokerConfig,
+    listeners: &[Listener],
+    controllers: &[(String, u16)],
+) -> Result<(), StartError> {
+    let has_loopback = |own: &&Listener| {
+        let host = own.advertised.as_ref().map_or(&own.host, |(host, _)| host);
+        host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+    };
+    let of_quorum = listeners.iter().find(|own| own.kind.serves_controller());
+    let Some(own) = of_quorum.into_iter().chain(listener::inter_broker(config, listeners)).find(has_loopback)
+    else {
+        return Ok(());
+    };
+
+    for (host, port) in controllers {
+        let addresses = tokio::net::lookup_host((host.as_str(), *port)).await.into_iter().flatten();
+        let are_local = addresses.map(|one| one.ip().is_loopback() || UdpSocket::bind((one.ip(), 0)).is_ok());
+        if are_local.max() == Some(false) {
+            return Err(StartError::Join(format!(
+                "{host} is another machine, and cannot reach the loopback address of listener {}: \
+                 correct --listen and --advertise, or listeners and advertised.listeners",
+                own.name
+            )));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn voters_that_the_metadata_log_overrides_are_reported() {
+        let voters = [("controller.quorum.voters".to_owned(), "1@a:1,2@b:1,3@c:1".to_owned())];
+        let config = BrokerConfig::from_static(voters.into()).expect("a valid configuration");
+        assert!(other_voters(&config, 1).expect("a warning").contains("names 3 voter(s)"));
+        assert_eq!([other_voters(&config, 3), other_voters(&BrokerConfig::default(), 1)], [None, None]);
+    }
+
+    #[tokio::test]
+    async fn a_node_without_a_configured_id_keeps_that_of_its_directory() {
+        let owner = MetaProperties {
+            cluster_id: "c".to_owned(),
+            node_id: 3,
+            directory_id: uuid::Uuid::from_u128(1),
+            initial_controllers: None,
+            features: None,
+            users: Vec::new(),
+        };
+        let configured = crate::tests::cluster::settings(1, 0, "/d".into(), &[], &[]);
+        let clock = Clock::virtual_at(0);
+        let free = Settings { config: BrokerConfig::default(), ..configured.clone() };
+        let ids = [configured, free].map(|settings| resolve(settings, Some(&owner), &clock));
+        let [configured, free] = ids;
+        assert_eq!(configured.await.expect("it resolves").config.node_id, 1);
+        assert_eq!(free.await.expect("it resolves").config.node_id, 3);
+    }
+
+    /// Nothing is sent to the addresses.
+    #[tokio::test]
+    async fn a_node_on_loopback_joins_only_its_own_machine() {
+        for (own, controller, may_join) in
+            [("localhost", "127.0.0.2", true), ("localhost", "192.0.2.1", false), ("", "192.0.2.1", true)]
+        {
+            let config =
+                BrokerConfig::from_static([("listeners".to_owned(), format!("PLAINTEXT://{own}:1"))].into())
+                    .expect("valid keys");
+            let checked = check_addresses(
+                &config,
+                &listener::listeners(&config).expect("listeners"),
+                &[(controller.to_owned(), 1)],
+            )
+            .await;
+            assert_eq!(checked.is_ok(), may_join, "{own} and {controller}");
+        }
+    }
+}

@@ -1,0 +1,306 @@
+//! Starts a broker: binds its listeners, opens its store, and joins its cluster.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use futures_util::future::BoxFuture;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::admin::{self, Admin};
+use crate::listeners::{self, Bound};
+use crate::node::HttpSecurity;
+use crate::{Broker, DataDirectory, RegistryListener, Settings, backup, console, join, remote, topics};
+use klamm_base::clock::{Clock, StoryClock};
+use klamm_base::process::temporary::Temporary;
+use klamm_config::meta_properties::StoreOptions;
+use klamm_console::NodeInfo;
+use klamm_metadata::command::NewTopic;
+use klamm_server::api::local::OwnController;
+use klamm_server::components::{self, Environment, tasks};
+use klamm_server::exporter::{Exporter, sampler};
+use klamm_server::faults::Faults;
+use klamm_server::net::sockets::{SocketOptions, Sockets};
+use klamm_server::node::cluster::lifecycle;
+use klamm_server::node::readiness::Progress;
+use klamm_server::node::security::certificates::Certificates;
+use klamm_server::node::security::grants::{self, Grants};
+use klamm_server::node::security::{outbound, reload};
+use klamm_server::node::{Service, StartError, upkeep};
+use klamm_storage::{Memory, Store};
+
+/// Everything that a broker starts with: `Startup { seed, ..Startup::new(settings) }.start().await`.
+pub struct Startup {
+    pub settings: Settings,
+    pub clock: Clock,
+    /// Cancels the startup. It has no effect on a broker that has started.
+    pub cancel: CancellationToken,
+    /// Reports the progress to the service manager.
+    pub service: Service,
+    /// Seed file to load into the cluster before the broker is ready.
+    pub seed: Option<PathBuf>,
+    /// Port on which to serve the schema registry.
+    pub registry: Option<RegistryListener>,
+    /// Web console to serve on the HTTP port.
+    pub console: Option<klamm_console::Settings>,
+    /// Sockets on which the first listener accepts, instead of binding its own.
+    pub sockets: Option<Sockets>,
+    /// Fault injection rules.
+    pub faults: Option<Arc<Faults>>,
+    /// In-memory file system to use instead of the disk.
+    pub memory: Option<Memory>,
+    /// Additional routes for the HTTP server.
+    pub routes: Option<axum::Router>,
+    /// True if the data was rewound to an earlier state while the cluster's clients kept running.
+    pub is_rewound: bool,
+    /// Virtual clock for timestamps, retention and timeouts, if a test controls time.
+    pub story: Option<StoryClock>,
+}
+
+/// Results of the startup steps that precede opening the store. These steps may wait for other nodes.
+struct Prepared {
+    settings: Settings,
+    is_new: bool,
+    listeners: Vec<Bound>,
+    admin: Option<Sockets>,
+    certificates: Arc<Certificates>,
+    console: Option<console::Prepared>,
+}
+
+impl Prepared {
+    async fn new(settings: Settings, first: Option<Sockets>, clock: &Clock) -> Result<Self, StartError> {
+        let owner = match &settings.data {
+            DataDirectory::Kept(path) => {
+                klamm_backup::check_first_start(path, &settings.controllers)?;
+                Store::owner(path)?
+            }
+            DataDirectory::Temporary(_) => None,
+        };
+        let settings = join::resolve(settings, owner.as_ref(), clock).await?;
+        let sockets = SocketOptions::of(&settings.config);
+        let directory = match &settings.data {
+            DataDirectory::Kept(path) => Some(path.as_path()),
+            DataDirectory::Temporary(_) => None,
+        };
+        let certificates =
+            outbound::open_certificates(&settings.config, &settings.listeners, directory, clock)?;
+        let listeners =
+            listeners::bind(settings.listeners.clone(), first, &settings.config, &certificates).await?;
+        let admin = listeners::bind_admin(settings.admin.clone(), sockets).await?;
+        Ok(Self { settings, is_new: owner.is_none(), listeners, admin, certificates, console: None })
+    }
+}
+
+impl Startup {
+    /// Returns the startup of a plain broker on the system clock.
+    pub fn new(settings: Settings) -> Self {
+        Self {
+            settings,
+            clock: Clock::system(),
+            cancel: CancellationToken::new(),
+            service: Service::default(),
+            seed: None,
+            registry: None,
+            console: None,
+            sockets: None,
+            faults: None,
+            memory: None,
+            routes: None,
+            is_rewound: false,
+            story: None,
+        }
+    }
+
+    /// Starts the broker, which then serves clients. The future is boxed so that callers do not compile it again.
+    ///
+    /// # Errors
+    /// [`StartError::Stopped`] if the startup is cancelled. Nothing is left running after any error.
+    pub fn start(self) -> BoxFuture<'static, Result<Broker, StartError>> {
+        Box::pin(self.run())
+    }
+
+    async fn run(mut self) -> Result<Broker, StartError> {
+        let began = Instant::now();
+        let mut prepared = tokio::select! {
+            biased;
+            () = self.cancel.cancelled() => return Err(StartError::Stopped),
+            prepared = Prepared::new(self.settings.clone(), self.sockets.take(), &self.clock) => prepared?,
+        };
+        if let Some(settings) = self.console.take() {
+            prepared.console = Some(Box::pin(console::Prepared::new(settings)).await?);
+        }
+        self.service.opens_store();
+        let (mut broker, topics, grants) = self.open(prepared).await?;
+        self.service.opened(&broker.handles, &broker.progress);
+        let broken = broker.broken();
+        let joined = tokio::select! {
+            biased;
+            () = self.cancel.cancelled() => Err(StartError::Stopped),
+            error = broken => Err(error.into()),
+            joined = broker.join(topics, grants, self.seed, self.registry) => joined,
+        };
+        if let Err(error) = joined {
+            broker.shutdown().await;
+            return Err(error);
+        }
+        broker.progress.set_started();
+        broker.started_in = began.elapsed();
+        Ok(broker)
+    }
+
+    /// Opens the store and accepts connections, as other nodes may have to reach this one before it can join them.
+    /// Also returns the topics and grants that still have to be stored.
+    async fn open(
+        &mut self,
+        prepared: Prepared,
+    ) -> Result<(Broker, Vec<NewTopic>, Option<Grants>), StartError> {
+        let Prepared { settings, is_new, listeners, admin, certificates, console } = prepared;
+        let remote = remote::Prepared::new(&settings.config, self.faults.is_some())?;
+        let config = Arc::new(settings.config);
+        let (data, temporary) = match settings.data {
+            DataDirectory::Kept(path) => (path, None),
+            DataDirectory::Temporary(parent) => {
+                let made = Temporary::create(&parent).map_err(StartError::Temporary)?;
+                (made.path().to_owned(), Some(made))
+            }
+        };
+        let endpoints = listeners::endpoints(&listeners, settings.controllers.clone(), &config);
+        let cluster_id =
+            settings.cluster_id.or_else(|| endpoints.controllers.cluster_id().filter(|_| is_new));
+        let options = StoreOptions { node_id: config.node_id, cluster_id };
+        let environment = Environment {
+            data: &data,
+            story: self.story.take().unwrap_or_else(|| self.clock.clone().into()),
+            clock: self.clock.clone(),
+            levels: settings.levels,
+            faults: self.faults.take(),
+            is_rewound: self.is_rewound,
+            certificates,
+            start_backups: backup::start,
+        };
+        let open = if temporary.is_some() { Store::open_temporary } else { Store::open_in };
+        let store = open(&data, &options, self.memory.take())?;
+        let remote = remote.map(|remote| remote.open(&environment.clock)).transpose()?;
+        let address = endpoints.address.clone();
+        let handles = components::open(store, &config, endpoints, environment).await?;
+        handles.is_seeding.store(self.seed.is_some(), Ordering::Relaxed);
+        handles.note_start(is_new);
+        let leads_alone = handles.metadata.is_active();
+        let mut topics = settings.topics;
+        // With other controllers, topics are created once this node is serving: only then is the active controller
+        // known.
+        if leads_alone
+            && !topics::need_other_brokers(&config, &topics)
+            && let Err(error) = topics::create(&handles, std::mem::take(&mut topics)).await
+        {
+            handles.metadata.shutdown().await;
+            return Err(error);
+        }
+        // Clients may authenticate as soon as they can connect.
+        let mut grants = Some(Grants { users: settings.users, acls: settings.acls });
+        if let Some(grants) = grants.take_if(|_| leads_alone)
+            && let Err(error) = Box::pin(grants::store(&handles, grants)).await
+        {
+            handles.metadata.shutdown().await;
+            return Err(error.into());
+        }
+        let own_controller = Arc::new(OwnController::new(&handles));
+        let weak = Arc::downgrade(&own_controller);
+        handles.controller.serve_locally(weak);
+        let tasks = TaskTracker::new();
+        tasks::run_isr_changes(&handles, &own_controller, &tasks);
+        reload::run(&handles, &tasks).await;
+        let info = NodeInfo { id: config.node_id, listeners: listeners::for_clients(&listeners) };
+        let hosts = console::hosts(console.as_ref(), &info, &config);
+        let (kafka, node) =
+            listeners::serve(listeners, address, Arc::clone(&hosts), &handles, &config, &tasks);
+        let progress = Arc::new(Progress::default());
+        handles.activity.watch(&progress);
+        let admin = admin.map(|sockets| {
+            let local = sockets.local();
+            let (broker, progress) = (Arc::clone(&handles), Arc::clone(&progress));
+            let HttpSecurity { users, tls } = node.admin.clone();
+            let exporter = Exporter::new(&broker, &progress);
+            let console = console.filter(|console| console.is_served(&info)).map(|console| {
+                sampler::start(&broker, &tasks);
+                Arc::new(console.serve(&node, info, local))
+            });
+            tasks.spawn(admin::run(
+                sockets,
+                Admin { broker, users, hosts, routes: self.routes.take(), tls, progress, exporter, console },
+            ));
+            local
+        });
+        if let Some(remote) = remote {
+            remote.run(&handles, &node, &tasks);
+        }
+        tasks::run_retention(&handles, &config, &tasks);
+        tasks::run_cleaner(&handles, &tasks);
+        upkeep::run_token_expiry(&handles, &config, &tasks);
+        upkeep::run_metrics_upkeep(&handles, &tasks);
+        tasks::run_broker_checks(&handles, &tasks);
+        tasks::run_leaderless_reports(&handles, &tasks);
+        tasks::run_join_check(&handles, settings.controllers, &tasks);
+        let broker = Broker {
+            handles,
+            node,
+            kafka,
+            admin,
+            data,
+            temporary,
+            tasks,
+            started_in: Duration::ZERO,
+            own_controller,
+            lifecycle: None,
+            progress,
+        };
+        Ok((broker, topics, grants))
+    }
+}
+
+impl Broker {
+    /// Waits until this node has loaded the metadata and is registered, then creates the missing topics, applies the
+    /// seed and serves the schema registry.
+    async fn join(
+        &mut self,
+        topics: Vec<NewTopic>,
+        grants: Option<Grants>,
+        seed: Option<PathBuf>,
+        registry: Option<RegistryListener>,
+    ) -> Result<(), StartError> {
+        let handles = &self.handles;
+        handles.metadata.loaded().await?;
+        join::warn_of_other_voters(handles);
+        // Must precede registration, after which clients are served.
+        if let Some(grants) = grants {
+            Box::pin(grants::store(handles, grants)).await?;
+        }
+        let roles = handles.metadata.broker_config().roles();
+        if roles.controller {
+            tasks::run_controller_registration(handles, &self.own_controller, &self.tasks);
+        }
+        self.lifecycle = roles.broker.then(|| {
+            let channel = tasks::controller_channel(handles, &self.own_controller);
+            lifecycle::start(handles, channel, &self.tasks)
+        });
+        self.progress.joins(self.lifecycle.clone());
+        if let Some(lifecycle) = &self.lifecycle {
+            lifecycle::unfenced(handles, lifecycle).await?;
+            handles.metadata.remember_registration(lifecycle.broker_epoch()).await?;
+        }
+        remote::warn_if_missing(handles);
+        lifecycle::voting(handles).await;
+        topics::create_in_cluster(handles, topics).await?;
+        // A registration during the seed could take one of its schema ids.
+        if let Some(file) = seed {
+            Box::pin(self.seed(&file)).await?;
+            handles.is_seeding.store(false, Ordering::Relaxed);
+        }
+        if let Some(listener) = registry {
+            self.node.serve_schema_registry(listener).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,126 @@
+//! Groups of all four types, as far as conditions and events need them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klamm_base::error::ErrorCode;
+use klamm_base::types::{Offset, TopicPartition};
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::Failure;
+use klamm_client::groups;
+
+/// Protocol of a group's members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// The classic or the consumer protocol.
+    Consumer,
+    Share,
+    Streams,
+}
+
+pub(crate) struct Member {
+    pub(crate) id: String,
+    pub(crate) client_id: String,
+}
+
+pub(crate) struct Group {
+    pub(crate) kind: Kind,
+    pub(crate) state: String,
+    pub(crate) members: Vec<Member>,
+    /// Topics that the members read.
+    pub(crate) topics: BTreeSet<String>,
+}
+
+fn is_not_found<T>(result: &Result<T, Failure>) -> bool {
+    result.as_ref().is_err_and(|failure| failure.code() == Some(ErrorCode::GroupIdNotFound))
+}
+
+impl Group {
+    /// Describes a group of any type.
+    pub(crate) async fn find(cluster: &Cluster, id: &str) -> Result<Self, Failure> {
+        let mut found = Self::of_consumers(cluster, id).await;
+        if is_not_found(&found) {
+            found = Self::share(cluster, id).await;
+        }
+        if is_not_found(&found) {
+            found = Self::streams(cluster, id).await;
+        }
+        if is_not_found(&found) { Err(Failure::Failed(format!("unknown group {id}"))) } else { found }
+    }
+
+    async fn of_consumers(cluster: &Cluster, id: &str) -> Result<Self, Failure> {
+        let group = groups::describe(cluster, id).await?;
+        let partitions =
+            group.members.iter().flat_map(|member| member.assignment.iter().chain(&member.target));
+        let topics = partitions.map(|partition| partition.topic.to_string()).collect();
+        let members =
+            group.members.into_iter().map(|member| Member { id: member.id, client_id: member.client_id });
+        Ok(Self { kind: Kind::Consumer, state: group.state, members: members.collect(), topics })
+    }
+
+    async fn share(cluster: &Cluster, id: &str) -> Result<Self, Failure> {
+        let group = groups::share::describe(cluster, id).await?;
+        let topics = group.members.iter().flat_map(|member| &member.subscribed_topic_names);
+        let members = group.members.iter().map(|member| Member {
+            id: member.member_id.to_string(),
+            client_id: member.client_id.to_string(),
+        });
+        Ok(Self {
+            kind: Kind::Share,
+            state: group.group_state.to_string(),
+            members: members.collect(),
+            topics: topics.map(|topic| topic.to_string()).collect(),
+        })
+    }
+
+    async fn streams(cluster: &Cluster, id: &str) -> Result<Self, Failure> {
+        let group = groups::describe_streams(cluster, id).await?;
+        let subtopologies = group.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
+        let topics = subtopologies.into_iter().flat_map(|subtopology| {
+            let repartitioned = subtopology.repartition_source_topics.into_iter().map(|topic| topic.name);
+            subtopology.source_topics.into_iter().chain(repartitioned)
+        });
+        let members = group
+            .members
+            .into_iter()
+            .map(|member| Member { id: member.member_id, client_id: member.client_id });
+        Ok(Self {
+            kind: Kind::Streams,
+            state: group.group_state,
+            members: members.collect(),
+            topics: topics.collect(),
+        })
+    }
+
+    /// True while the assignment may lack topics that the members subscribe to.
+    pub(super) fn is_rebalancing(&self) -> bool {
+        self.kind == Kind::Consumer && !["Stable", "Empty", "Reconciling", "Dead"].contains(&&*self.state)
+    }
+
+    /// Returns the group's first unprocessed offset in each partition.
+    pub(super) async fn positions(
+        &self,
+        cluster: &Cluster,
+        id: &str,
+    ) -> Result<BTreeMap<TopicPartition, Offset>, Failure> {
+        if self.kind != Kind::Share {
+            let committed = groups::committed(cluster, id).await?;
+            return Ok(committed
+                .into_iter()
+                .map(|(partition, committed)| (partition, committed.offset))
+                .collect());
+        }
+        Self::share_positions(cluster, id).await
+    }
+
+    /// [`Self::positions`] of a share group. A position that is not stored is missing or negative.
+    pub(crate) async fn share_positions(
+        cluster: &Cluster,
+        id: &str,
+    ) -> Result<BTreeMap<TopicPartition, Offset>, Failure> {
+        let offsets = groups::share::offsets(cluster, id).await?.into_iter();
+        // The stored start offset trails the latest acknowledgements, but the lag includes them.
+        Ok(offsets
+            .map(|(partition, found)| (partition, if found.lag == 0 { Offset::MAX } else { found.start }))
+            .collect())
+    }
+}

@@ -1,0 +1,132 @@
+//! Tests of the clock, conditions and events with a streams group, which the lab's Python client cannot join.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::Lab;
+use crate::clock::ClockChange;
+use crate::cluster::{Plan, VirtualCluster};
+use crate::condition::Condition;
+use klamm_base::types::TopicPartition;
+use klamm_client::cluster::Coordinator;
+use klamm_client::failure::check;
+use klamm_client::groups::{self, Committed, Committer};
+use klamm_metadata::command::NewTopic;
+use klamm_protocol::messages::streams_group_heartbeat::{
+    StreamsGroupHeartbeatRequest, Subtopology, Topology,
+};
+use klamm_seed::record::Record;
+use klamm_seed::write;
+use klamm_server::faults::rule::Event;
+
+/// A cluster with a paused clock, and the topic `in` with two partitions.
+async fn start() -> (Arc<Lab>, Arc<VirtualCluster>) {
+    let lab = Lab::new(klamm_server::logging::LogLevels::default()).expect("a lab");
+    let topics = vec![NewTopic { partitions: 2, ..NewTopic::with_defaults("in".to_owned()) }];
+    let cluster = lab.create(None, Plan { nodes: 1, topics, ..Plan::default() }).await.expect("a cluster");
+    cluster.change_clock(ClockChange::Stop).await.expect("a stopped clock");
+    (lab, cluster)
+}
+
+/// Joins the group `app` with a topology that reads one topic. Returns the number of the member's tasks.
+async fn join(cluster: &VirtualCluster, member: &str, topic: &str) -> usize {
+    let subtopology = Subtopology {
+        subtopology_id: "0".to_owned(),
+        source_topics: vec![topic.to_owned()],
+        ..Subtopology::default()
+    };
+    let request = StreamsGroupHeartbeatRequest {
+        group_id: "app".to_owned(),
+        member_id: member.to_owned(),
+        rebalance_timeout_ms: 60_000,
+        topology: Some(Topology { subtopologies: vec![subtopology], ..Topology::default() }),
+        active_tasks: Some(Vec::new()),
+        standby_tasks: Some(Vec::new()),
+        warmup_tasks: Some(Vec::new()),
+        process_id: Some(member.to_owned()),
+        ..StreamsGroupHeartbeatRequest::default()
+    };
+    let client = &cluster.client().await.expect("a client");
+    let joined = client.ask_coordinator(Coordinator::Group, "app", request, |response| {
+        check(response.error_code, response.error_message.as_deref()).map(|()| response.active_tasks)
+    });
+    joined.await.expect("a member").unwrap_or_default().iter().map(|ids| ids.partitions.len()).sum()
+}
+
+/// Checks a condition once.
+async fn holds(cluster: &VirtualCluster, condition: &str) -> Result<(), String> {
+    Condition::parse(condition)?.wait(&cluster.client().await?, Duration::ZERO).await
+}
+
+async fn run(cluster: &Arc<VirtualCluster>, event: &str) -> Result<(), String> {
+    cluster.run_event(&Event::parse(event)?).await
+}
+
+async fn forward(cluster: &VirtualCluster, by: &str) -> Vec<String> {
+    let change = ClockChange::parse(&format!("forward {by}")).expect("a change");
+    cluster.change_clock(change).await.expect("a jump")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tasks_are_assigned_while_the_clock_stands() {
+    let (lab, cluster) = start().await;
+    // A member that joins owns no task, so the second one takes one from the first, which joins again.
+    for (member, tasks) in [("a", 2), ("b", 0), ("a", 1), ("b", 1)] {
+        assert_eq!(join(&cluster, member, "in").await, tasks, "{member}");
+    }
+    assert!(lab.delete(&cluster.name).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_jump_of_any_length_leaves_a_session_the_time_that_it_had() {
+    let (lab, cluster) = start().await;
+    for by in ["1s", "44999ms", "45s", "1d"] {
+        join(&cluster, "a", "in").await;
+        assert!(forward(&cluster, by).await.is_empty(), "{by}");
+        assert!(forward(&cluster, "44999ms sessions=expire").await.is_empty(), "{by}");
+        let happened = forward(&cluster, "1ms sessions=expire").await;
+        assert_eq!(happened, ["1 member removed from group app"], "{by}");
+    }
+    assert!(lab.delete(&cluster.name).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn conditions_and_events_see_members_state_and_lag() {
+    let (lab, cluster) = start().await;
+    let client = &cluster.client().await.expect("a client");
+    join(&cluster, "a", "in").await;
+    for condition in ["group app has 1 member", "group app is stable", "group app has no lag"] {
+        assert_eq!(holds(&cluster, condition).await, Ok(()));
+    }
+    let record = Record { partition: Some(1), ..Record::default() };
+    write::produce(client, "in", vec![record], cluster.now().1, klamm_base::testing::PATIENCE)
+        .await
+        .expect("a record");
+    assert_eq!(holds(&cluster, "group app has no lag").await, Err("group app lags by 1 in in-1".to_owned()));
+    join(&cluster, "b", "in").await;
+    for (event, expected) in [
+        ("expire-member group=app client=other", "no member with the client id"),
+        ("rebalance group=app", "not a classic group"),
+    ] {
+        assert!(run(&cluster, event).await.expect_err(event).contains(expected));
+    }
+    assert_eq!(holds(&cluster, "group app has 2 members").await, Ok(()));
+    assert_eq!(run(&cluster, "expire-member group=app").await, Ok(()));
+    let partition = TopicPartition { topic: "in".into(), partition: 1 };
+    let offsets = BTreeMap::from([(partition, Committed { offset: 1, leader_epoch: None })]);
+    groups::commit(client, "app", &Committer::without_member(), &offsets).await.expect("a commit");
+    for condition in ["group app has 0 members", "group app is empty", "group app has no lag"] {
+        assert_eq!(holds(&cluster, condition).await, Ok(()));
+    }
+    assert!(lab.delete(&cluster.name).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_without_its_source_topic_is_not_ready_and_not_done() {
+    let (lab, cluster) = start().await;
+    join(&cluster, "a", "missing").await;
+    assert_eq!(holds(&cluster, "group app is NotReady").await, Ok(()));
+    assert!(holds(&cluster, "group app has no lag").await.is_err());
+    assert!(lab.delete(&cluster.name).await);
+}

@@ -1,0 +1,138 @@
+//! Identity and rates of a connection, and its failures without a response.
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::Mutex;
+
+use crate::api::connection::Connection;
+use crate::api::request::Request;
+use crate::faults::{OWN_CLIENT_ID, is_of_node};
+use crate::node::BrokerHandles;
+use crate::node::activity::OpenClient;
+use klamm_activity::addresses::Visitor;
+use klamm_activity::explain::Explanation;
+use klamm_activity::explain::connection::{self, Stage};
+use klamm_activity::refusals::Refused;
+use klamm_activity::traffic::Traffic;
+use klamm_activity::{CONSOLE_CLIENT_ID, Client, Throttle, text};
+use klamm_security::acl::{CLUSTER, Operation, ResourceType};
+use klamm_security::authorizer::Requester;
+
+/// The details of a connection that the console shows.
+#[derive(Debug, Default)]
+pub(in crate::api) struct Observed {
+    /// Truncated client id of the first request, and the time of that request on the monotonic clock.
+    first: OnceLock<(String, i64)>,
+    traffic: Traffic,
+    pub(in crate::api) throttle: Mutex<Option<Throttle>>,
+    /// Set once the client is expected at the advertised address.
+    pub(super) expected: OnceLock<Box<Visitor>>,
+    pub(super) has_arrived: AtomicBool,
+}
+
+impl Connection {
+    /// Keeps the client id of the first request, and returns it.
+    pub(crate) fn note_client_id(&self, broker: &BrokerHandles, request: &Request) -> &str {
+        let client_id = request.header.client_id.as_deref().unwrap_or_default();
+        &self.observed.first.get_or_init(|| (text::name(client_id), broker.clock.steady_ms())).0
+    }
+
+    /// True if the client id is that of a node of a quorum.
+    pub(crate) fn claims_quorum(&self) -> bool {
+        self.observed.first.get().is_some_and(|(client_id, _)| client_id.starts_with("raft-client"))
+    }
+
+    /// Notes a request after the login, before it is started.
+    pub(crate) fn note_request(&self, broker: &BrokerHandles, request: &Request) {
+        let client_id = self.note_client_id(broker, request);
+        if !self.observed.has_arrived.load(Ordering::Relaxed) {
+            self.note_arrival(broker, request.api, client_id);
+        }
+    }
+
+    /// Counts a request that was answered at the time of the last activity.
+    pub(crate) fn count_request(&self, bytes_in: usize, bytes_out: usize) {
+        self.observed.traffic.add(self.active_ms(), bytes_in, bytes_out);
+    }
+
+    /// True for requests of nodes, and of their console, registry and lab. Anybody can send such a client id, so it counts
+    /// only from klamm's own client with the permission of a node.
+    pub(crate) fn is_of_cluster(&self, broker: &BrokerHandles, client_id: &str) -> bool {
+        if self.is_internal() || self.is_in_process() {
+            return true;
+        }
+        let is_klamm = self.software.get().is_some_and(|(name, _)| name == "klamm");
+        let own_ids = [CONSOLE_CLIENT_ID, OWN_CLIENT_ID, klamm_registry_server::CLIENT_ID, "join"];
+        // Replica fetchers send no software name.
+        let has_own_id = (is_klamm || self.software.get().is_none()) && is_of_node(client_id)
+            || is_klamm && (own_ids.contains(&client_id) || client_id.parse::<i32>().is_ok());
+        let is_node = || {
+            let requester = Requester { principal: self.principal(), host: self.host() };
+            broker.access.as_ref().is_none_or(|access| {
+                let rule = access.decide(
+                    broker,
+                    requester,
+                    Operation::ClusterAction,
+                    (ResourceType::Cluster, CLUSTER),
+                );
+                access.is_dry_run() || rule.allows()
+            })
+        };
+        // Only a node or a super user can impersonate.
+        self.is_impersonating() && own_ids.contains(&client_id) || has_own_id && is_node()
+    }
+
+    /// Notes that the connection is closed for this reason.
+    pub(crate) fn note_failure(&self, broker: &BrokerHandles, stage: Stage, reason: &str) {
+        let security = &self.listener.security;
+        let mechanisms: Vec<_> = security.mechanisms.iter().map(|mechanism| mechanism.name()).collect();
+        let (name, protocol) = (&self.listener.name, security.protocol.name());
+        let listener = connection::Listener { name, protocol, mechanisms: &mechanisms.join(", ") };
+        self.note_closed(broker, &connection::closed(listener, stage, reason));
+    }
+
+    /// Same as [`Self::note_failure`] with a complete explanation.
+    pub(crate) fn note_closed(&self, broker: &BrokerHandles, explanation: &Explanation) {
+        if self.is_in_process() {
+            return;
+        }
+        let refused = Refused {
+            client_id: self.observed.first.get().map_or("", |(client_id, _)| client_id),
+            host: &self.host().to_string(),
+            principal: if self.is_authenticated() { self.principal().as_str() } else { "" },
+            ..Refused::default()
+        };
+        broker.note_refusal(&refused, explanation);
+    }
+}
+
+impl OpenClient for Connection {
+    fn describe(&self, broker: &BrokerHandles) -> Option<Client> {
+        let (client_id, opened_ms) =
+            self.observed.first.get().filter(|(client_id, _)| !self.is_of_cluster(broker, client_id))?;
+        let (now_ms, steady_ms) = (broker.clock.now_ms(), broker.clock.steady_ms());
+        let (software, software_version) = self
+            .software
+            .get()
+            .map(|(name, version)| (text::name(name), text::name(version)))
+            .unwrap_or_default();
+        let [requests_per_second, bytes_in_per_second, bytes_out_per_second] =
+            self.observed.traffic.rates(*opened_ms, steady_ms);
+        Some(Client {
+            client_id: client_id.clone(),
+            host: self.host().to_string(),
+            principal: text::name(self.principal().as_str()),
+            listener: self.listener.name.clone(),
+            software,
+            software_version,
+            connections: 1,
+            connected_ms: now_ms - (steady_ms - opened_ms),
+            last_request_ms: now_ms - (steady_ms - self.active_ms()),
+            requests_per_second,
+            bytes_in_per_second,
+            bytes_out_per_second,
+            throttle: self.observed.throttle.lock().clone(),
+        })
+    }
+}

@@ -1,0 +1,77 @@
+//! Serves the requests of `klamm backup` to users with full permission.
+//!
+//! A backup has all records, and credentials that no API reveals. So neither `klamm.acl.dry.run` nor
+//! `allow.everyone.if.no.acl.found` grants it, and every request is checked.
+
+mod access;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::context::Context;
+use crate::node::failure_log::FailureKind;
+use crate::node::security::grants::requests::alter_state;
+use access::refusal_without_authorizer;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_config::dynamic::{ConfigOp, LAST_BACKUP};
+use klamm_security::acl::{CLUSTER, Operation, Permission, ResourceType};
+use klamm_security::authorizer::{Requester, Rule};
+
+/// Time in which the controller has to record a complete backup.
+const RECORD_TIMEOUT_MS: i64 = 15_000;
+
+/// # Errors
+/// `CLUSTER_AUTHORIZATION_FAILED` with the fix, and those of the checkpoints.
+pub(super) async fn serve(context: &Context, field: &[u8]) -> Result<Bytes, ApiError> {
+    let (broker, connection) = (&context.broker, &context.connection);
+    let Some(reason) = refusal(context) else {
+        if let Some(age_ms) = broker.backups.completed_age_ms(field) {
+            let change =
+                (LAST_BACKUP.to_owned(), ConfigOp::Set((broker.clock.now_ms() - age_ms).to_string()));
+            alter_state(broker, &[change], RECORD_TIMEOUT_MS).await?;
+        }
+        let has_registry = broker.schemas.url.get().is_some();
+        return broker.backups.serve(field, Arc::clone(&broker.metadata), has_registry).await;
+    };
+    let (peer, principal) = (connection.peer, connection.principal().as_str());
+    if let Some(more) =
+        broker.logins.failures.count(FailureKind::Request, peer.ip(), broker.clock.steady_ms())
+    {
+        klamm_base::info!(%peer, principal, reason, more, "backup refused");
+    }
+    Err(ApiError::with(
+        ErrorCode::ClusterAuthorizationFailed,
+        format!("{principal} may not make a backup: {reason}"),
+    ))
+}
+
+fn refusal(context: &Context) -> Option<&'static str> {
+    let (broker, connection) = (&context.broker, &context.connection);
+    let (principal, host, image) = (connection.principal(), connection.host(), broker.metadata.image());
+    if connection.is_by_token() {
+        return Some("log in without a delegation token");
+    }
+    let Some(access) = &broker.access else {
+        let [user, of_nodes] =
+            [principal, &broker.principal].map(|one| (!one.is_anonymous()).then(|| one.as_str()));
+        return refusal_without_authorizer(user, host, of_nodes, &broker.metadata.broker_config());
+    };
+    let rule = access.decide(
+        broker,
+        Requester { principal, host },
+        Operation::All,
+        (ResourceType::Cluster, CLUSTER),
+    );
+    let mut denials = image.security.acls().iter().filter(|acl| acl.permission == Permission::Deny);
+    match rule {
+        Rule::SuperUser => None,
+        Rule::Acl(_) if denials.any(|acl| acl.applies_to(principal.as_str(), host)) => {
+            Some("a DENY ACL applies to the user; remove it, or use a super user")
+        }
+        Rule::Acl(acl) if acl.permission == Permission::Allow => None,
+        Rule::Acl(_) | Rule::DefaultAllow | Rule::DefaultDeny => Some(
+            "it needs ALL on the cluster; grant that with klamm acls, or name another user in --command-config",
+        ),
+    }
+}

@@ -1,0 +1,369 @@
+//! Puts the rules of a test into effect (`faults`): a request is answered with an error, late, damaged or not at all, and noted in the
+//! journal. Without rules from a test, this code is not reached.
+
+mod entities;
+mod subjects;
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::{Bytes, BytesMut};
+use kafka_protocol::messages::FetchRequest;
+use kafka_protocol::messages::fetch_response::PartitionData;
+use tokio::sync::oneshot;
+
+use super::api_entry::ApiEntry;
+use super::context::{Context, Disconnect};
+use super::request::{Request, Serve, decode};
+use super::response::{Encoded, Running};
+use crate::faults::journal::Entry;
+use crate::faults::rule::{Action, Call, Target};
+use crate::faults::rules::Decision;
+use crate::faults::{Faults, OWN_CLIENT_ID, is_of_node};
+use crate::node::resolve;
+use entities::{Fails, Faulty, Names, codes, refuse};
+use futures_util::FutureExt as _;
+use klamm_base::error::{ErrorCode, name};
+use klamm_protocol::batch::batch_length;
+use klamm_protocol::header::{RequestHeader, decode_response_header};
+use klamm_protocol::messages::{Body as _, FetchResponse, ProduceRequest};
+use klamm_share_partition::sessions::ShareSessions;
+
+const PRODUCE: i16 = 0;
+const FETCH: i16 = 1;
+const API_VERSIONS: i16 = 18;
+/// Number of targets that a line of the journal names.
+const TARGETS_SHOWN: usize = 5;
+
+/// True for requests of klamm's nodes and tools.
+fn is_of_klamm(context: &Context) -> bool {
+    context.connection.software.get().is_some_and(|(name, _)| name == "klamm")
+}
+
+/// True for requests that rules are about: those of clients, and not of brokers, their schema registry or the lab itself.
+fn is_of_client(context: &Context) -> bool {
+    let client = context.client_id();
+    let is_peer = || is_of_node(client) || (client.parse::<i32>().is_ok() && is_of_klamm(context));
+    let is_own = [OWN_CLIENT_ID, klamm_registry_server::CLIENT_ID, klamm_activity::CONSOLE_CLIENT_ID]
+        .contains(&client);
+    !context.forwarded && !context.connection.is_internal() && !is_own && !is_peer()
+}
+
+/// Starts a request, with what the rules do to it.
+pub(super) fn start(
+    request: Request,
+    context: Context,
+    faults: Arc<Faults>,
+    serve: Serve,
+) -> Result<Running, Disconnect> {
+    if !is_of_client(&context) {
+        return serve(request, context);
+    }
+    let is_pipelined = request.api.pipelined;
+    let mut running: Running = Box::pin(run(request, context, faults, serve));
+    // Appends keep the order of their requests, so they begin here.
+    Ok(match is_pipelined.then(|| running.as_mut().now_or_never()).flatten() {
+        Some(done) => Box::pin(std::future::ready(done)),
+        None => running,
+    })
+}
+
+async fn run(
+    request: Request,
+    context: Context,
+    faults: Arc<Faults>,
+    serve: Serve,
+) -> Result<Option<Encoded>, Disconnect> {
+    // A request that waits at the gate, or that a rule hits, holds back the next one, as in Apache Kafka.
+    let order = Arc::clone(&context.connection.holds);
+    // Nodes say in this request what they are.
+    let passes = request.header.api_key == API_VERSIONS || is_of_klamm(&context);
+    let renewal = if passes {
+        None
+    } else {
+        faults.enter_as(request.api.name).await.map_err(|_| Disconnect::Injected)?
+    };
+    let began = Instant::now();
+    let (api, header) = (request.api, request.header.clone());
+    let broker = Arc::clone(&context.broker);
+    let image = broker.metadata.image();
+    let names = Names(&image);
+    let request = if header.api_key == FETCH && faults.names_topics_of(api.name) {
+        match without_session(request)? {
+            Ok(request) => request,
+            Err(response) => return Ok(Some(response)),
+        }
+    } else {
+        request
+    };
+    let targets = targets(&header, request.body(), &names, broker.shares.sessions());
+    let user = context.connection.principal().name().to_owned();
+    let call = Call {
+        api: api.name,
+        client: header.client_id.as_deref().unwrap_or_default(),
+        user: &user,
+        node: broker.node_id,
+    };
+    let (interrupt, running) = faults.begin_fetch(api.name).unzip();
+    let context = Context { interrupt, ..context };
+    // Only the response shows whether there are records to damage.
+    let mut decision = faults.decide_among(|action| *action != Action::Corrupt, &call, &targets);
+    // A new rule or a jump does not wait for a request that a rule may hold for any time.
+    let running = running.or(renewal).filter(|_| decision.is_none());
+    let mut outcome = match &decision {
+        None => {
+            drop(order);
+            serve(request, context)?.await
+        }
+        Some(decision) => act(request, context, &faults, decision, &names, serve).await,
+    };
+    if header.api_key == FETCH
+        && faults.corrupts()
+        && let Ok(Some(response)) = outcome
+    {
+        let (response, damage) = damaged(&header, response, &faults, &call, &names)?;
+        (outcome, decision) = (Ok(Some(response)), damage.or(decision));
+    }
+    drop(running);
+    let did = decision.map(|decision| decision.rule.text);
+    if !passes && !faults.enter().await {
+        return Err(Disconnect::Injected);
+    }
+    let errors = match &outcome {
+        Ok(Some(response)) => {
+            response.frame_if_small().map(|frame| errors(api, &header, frame)).unwrap_or_default()
+        }
+        Ok(None) => Vec::new(),
+        Err(reason) => vec![reason.to_string()],
+    };
+    faults.journal(|journal| {
+        journal.add(Entry {
+            at_ms: broker.clock.now_ms(),
+            took_us: u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX),
+            client: header.client_id.clone().unwrap_or_default(),
+            api: api.name,
+            version: header.api_version,
+            about: about(&targets),
+            errors: did.map(|rule| format!("rule: {rule}")).into_iter().chain(errors).collect(),
+        });
+    });
+    outcome
+}
+
+/// Topics, groups and transactions of a request. One that cannot be decoded has none.
+fn targets(header: &RequestHeader, body: Bytes, names: &Names<'_>, sessions: &ShareSessions) -> Vec<Target> {
+    entities::targets(header, body.clone(), names)
+        .or_else(|| subjects::targets(header, body, names, sessions).ok())
+        .unwrap_or_default()
+}
+
+/// Pauses a request as its rule says. An event has a task of its own, so that it also runs to its end if the connection
+/// closes: it starts when the returned future is first polled, or dropped.
+fn pause<'a>(faults: &'a Arc<Faults>, decision: &'a Decision) -> impl Future<Output = ()> + 'a {
+    let event = matches!(decision.action, Action::Event(_)).then(|| {
+        let (faults, decision) = (Arc::clone(faults), decision.clone());
+        let (start, started) = oneshot::channel::<()>();
+        let task = tokio::spawn(async move {
+            let _ = started.await;
+            faults.pause(&decision).await;
+        });
+        (start, task)
+    });
+    async move {
+        let Some((start, task)) = event else { return faults.pause(decision).await };
+        drop(start);
+        // It fails only when the process ends.
+        let _ = task.await;
+    }
+}
+
+/// Does what a rule says.
+async fn act(
+    request: Request,
+    context: Context,
+    faults: &Arc<Faults>,
+    decision: &Decision,
+    names: &Names<'_>,
+    serve: Serve,
+) -> Result<Option<Encoded>, Disconnect> {
+    let (key, version) = (request.header.api_key, request.header.api_version);
+    if let Action::Error(code) = decision.action {
+        let mut is_answered = true;
+        if key == PRODUCE {
+            let produce: ProduceRequest = decode(&request.header, request.body())?;
+            is_answered = produce.acks != 0;
+            if !decision.rule.after {
+                note_rejected(&produce, &context, decision, names);
+            }
+        }
+        let response = refuse(request, context, &Fails { code: code.code(), decision, names }, serve).await?;
+        // As for a real error, only the end of the connection tells a producer with acks=0.
+        return if is_answered { Ok(response) } else { Err(Disconnect::Injected) };
+    }
+    let (pause, stopping) = (pause(faults, decision), context.broker.stopping.clone());
+    // A shutdown waits for requests, and the event may be waiting for that shutdown.
+    let pause = async move {
+        tokio::select! {
+            biased;
+            () = pause => Ok(()),
+            () = stopping.cancelled() => Err(Disconnect::Injected),
+        }
+    };
+    let disconnects = matches!(decision.action, Action::Cut | Action::Hang);
+    let mut response = if decision.rule.after {
+        let response = serve(request, context)?.await?;
+        pause.await?;
+        response
+    } else {
+        pause.await?;
+        if disconnects { None } else { serve(request, context)?.await? }
+    };
+    if disconnects {
+        return Err(Disconnect::Injected);
+    }
+    if let Action::Throttle(time) = decision.action {
+        let throttle_ms = i32::try_from(time.as_millis()).unwrap_or(i32::MAX);
+        // The client is held back even if it cannot be told: with acks=0, or in a version without the field.
+        match &mut response {
+            Some(response) => {
+                response.set_throttle_ms(key, version, throttle_ms);
+                response.mute(throttle_ms);
+            }
+            None => tokio::time::sleep(time).await,
+        }
+    }
+    Ok(response)
+}
+
+/// Tells the partitions about the batches that a rule rejects, as they never see them.
+fn note_rejected(produce: &ProduceRequest, context: &Context, decision: &Decision, names: &Names<'_>) {
+    let batches = produce.topic_data.iter().flat_map(|topic| &topic.partition_data);
+    for (target, batch) in produce.targets(names).iter().zip(batches) {
+        if decision.rule.hits(target)
+            && let (Some(topic), Some(records)) = (&target.topic, &batch.records)
+            && let Ok(partition) = resolve::named_partition(&context.broker, names.0, topic, batch.index)
+        {
+            partition.note_rejected(records);
+        }
+    }
+}
+
+/// Turns a fetch of a session into one that names all its partitions, as rules about topics have to see them. Returns the answer
+/// that makes the client begin a new session where the request does not name them.
+fn without_session(request: Request) -> Result<Result<Request, Encoded>, Disconnect> {
+    const NO_SESSION: i32 = -1;
+    let api = request.api;
+    let (header, body) = request.into_parts();
+    let mut fetch: FetchRequest = decode(&header, body.clone())?;
+    if fetch.session_epoch > 0 {
+        let mut response = FetchResponse::default();
+        response.error_code = ErrorCode::FetchSessionIdNotFound.code();
+        return Encoded::response(&header, &response).map(Err);
+    }
+    if fetch.session_epoch == NO_SESSION {
+        return Request::of(api, header, body).map(Ok);
+    }
+    (fetch.session_id, fetch.session_epoch) = (0, NO_SESSION);
+    let body = encode(&fetch, header.api_version)?;
+    Request::of(api, header, body).map(Ok)
+}
+
+fn encode(body: &impl klamm_protocol::messages::Body, version: i16) -> Result<Bytes, Disconnect> {
+    let mut bytes = BytesMut::new();
+    body.encode(&mut bytes, version).map_err(|error| Disconnect::Malformed(error.to_string()))?;
+    Ok(bytes.freeze())
+}
+
+/// Decodes a response of this broker.
+fn decoded<R: Faulty>(header: &RequestHeader, response: Encoded) -> Result<R::Response, Disconnect> {
+    let mut frame = response.into_frame()?;
+    decode_response_header(&mut frame, header.api_key, header.api_version)
+        .map_err(Disconnect::unencodable)?;
+    R::Response::decode(&mut frame, header.api_version).map_err(Disconnect::unencodable)
+}
+
+/// Asks the rules about the partitions that have records in a fetch response. Changes a byte of those that a rule is
+/// about, so that their checksum is wrong.
+fn damaged(
+    header: &RequestHeader,
+    response: Encoded,
+    faults: &Faults,
+    call: &Call<'_>,
+    names: &Names<'_>,
+) -> Result<(Encoded, Option<Decision>), Disconnect> {
+    let muted_ms = response.muted_ms();
+    let mut fetched = decoded::<FetchRequest>(header, response)?;
+    let (mut targets, mut batches) = (Vec::new(), Vec::new());
+    for topic in &mut fetched.responses {
+        let name = names.of(topic.topic.as_str(), topic.topic_id);
+        for PartitionData { partition_index, records, .. } in &mut topic.partitions {
+            if let Some(records) = records.as_mut().filter(|records| !records.is_empty()) {
+                targets.push(Target {
+                    topic: name.clone(),
+                    partition: Some(*partition_index),
+                    ..Target::default()
+                });
+                batches.push(records);
+            }
+        }
+    }
+    let is_corrupt = |action: &Action| *action == Action::Corrupt;
+    let decision = if targets.is_empty() { None } else { faults.decide_among(is_corrupt, call, &targets) };
+    for (target, records) in targets.iter().zip(batches) {
+        if decision.as_ref().is_some_and(|decision| decision.rule.hits(target)) {
+            let mut bytes = records.to_vec();
+            // The last byte of the first batch, so that no record is delivered before the error.
+            let end = batch_length(&bytes).ok().flatten().unwrap_or(bytes.len());
+            if let Some(last) = bytes[..end].last_mut() {
+                *last ^= 0xff;
+            }
+            *records = bytes.into();
+        }
+    }
+    let mut response = Encoded::response(header, &fetched)?;
+    response.mute(muted_ms);
+    Ok((response, decision))
+}
+
+/// Names of the errors in a response.
+fn errors(api: &ApiEntry, header: &RequestHeader, mut frame: Bytes) -> Vec<String> {
+    if decode_response_header(&mut frame, api.key, header.api_version).is_err() {
+        return Vec::new();
+    }
+    let mut codes = codes(header, frame);
+    codes.sort_unstable();
+    codes.dedup();
+    codes.into_iter().filter_map(ErrorCode::try_from_code).map(|code| name(code).to_owned()).collect()
+}
+
+fn about(targets: &[Target]) -> String {
+    let mut words: Vec<String> = Vec::new();
+    for target in targets.iter().take(TARGETS_SHOWN) {
+        let partition = target.partition.map(|partition| format!("-{partition}")).unwrap_or_default();
+        let topic = target.topic.as_ref().map(|topic| format!("{topic}{partition}"));
+        let group = target.group.as_ref().map(|group| format!("group {group}"));
+        let transaction = target.transaction.as_ref().map(|transaction| format!("txn {transaction}"));
+        for word in [group, transaction, topic].into_iter().flatten() {
+            if !words.contains(&word) {
+                words.push(word);
+            }
+        }
+    }
+    if targets.len() > TARGETS_SHOWN {
+        words.push(format!("and {} more", targets.len() - TARGETS_SHOWN));
+    }
+    words.join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::api::advertised;
+    use crate::faults::errors;
+
+    #[test]
+    fn rules_are_about_apis_that_exist() {
+        for api in errors::apis() {
+            assert!(advertised().iter().any(|served| served.name == api), "{api}");
+        }
+    }
+}

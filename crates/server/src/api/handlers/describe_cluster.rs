@@ -1,0 +1,129 @@
+//! DescribeCluster (60): lists the brokers of the cluster, or its controllers (KIP-700).
+//!
+//! Version 1 has the type of endpoints (KIP-919): a controller listener only lists controllers, a broker listener
+//! only brokers. Version 2 can include fenced brokers (KIP-1073). A request for brokers may carry a query for this node's
+//! [activity](klamm_activity) in a tagged field, or a request of a [backup].
+
+use std::sync::Arc;
+
+use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
+use kafka_protocol::protocol::StrBytes;
+
+use super::metadata;
+use crate::api::activity::report;
+use crate::api::context::{Context, Disconnect};
+use crate::api::{backup, nodes};
+use klamm_activity::TAG;
+use klamm_base::error::ErrorCode;
+use klamm_metadata::image::ControllerImage;
+use klamm_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
+use klamm_protocol::tags::BACKUP as BACKUP_TAG;
+use klamm_security::acl::{CLUSTER, Operation, ResourceType};
+
+/// Endpoint types (`EndpointType`).
+const BROKERS: i8 = 1;
+const CONTROLLERS: i8 = 2;
+
+/// True if a controller serves the request. A listener for both roles goes by the endpoint type.
+pub(in crate::api) fn is_for_controllers(
+    context: &Context,
+    request: &DescribeClusterRequest,
+    _: i16,
+) -> bool {
+    let kind = context.connection.listener.kind;
+    kind.serves_controller() && (request.endpoint_type == CONTROLLERS || !kind.serves_broker())
+}
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: DescribeClusterRequest,
+    version: i16,
+) -> Result<DescribeClusterResponse, Disconnect> {
+    if is_for_controllers(context, &request, version)
+        && let Err(code) = context.check_cluster(Operation::Alter)
+    {
+        return Ok(DescribeClusterResponse::default().with_error_code(code.code()));
+    }
+    let refuse = |code: ErrorCode, message: String| {
+        let code = if version == 0 { ErrorCode::InvalidRequest } else { code };
+        let message = Some(StrBytes::from_string(message));
+        Ok(DescribeClusterResponse::default().with_error_code(code.code()).with_error_message(message))
+    };
+    let kind = context.connection.listener.kind;
+    let mismatch = |what: &str, asked: &str| {
+        let message = format!("this endpoint belongs to {what}, but the request is for {asked}");
+        refuse(ErrorCode::MismatchedEndpointType, message)
+    };
+    match request.endpoint_type {
+        BROKERS if kind.serves_broker() => {
+            let field = |tag: u16| request.unknown_tagged_fields.get(&tag.into());
+            let (tag, answer) = match (field(TAG), field(BACKUP_TAG)) {
+                (None, None) => return Ok(brokers(context, &request)),
+                (Some(query), _) => (TAG, Box::pin(report::answer(context, query)).await),
+                (None, Some(asked)) => (BACKUP_TAG, Box::pin(backup::serve(context, asked)).await),
+            };
+            match answer {
+                Ok(answer) => Ok(brokers(context, &request).with_unknown_tagged_field(tag.into(), answer)),
+                Err(error) => refuse(error.code, error.to_string()),
+            }
+        }
+        BROKERS => mismatch("controllers", "brokers"),
+        CONTROLLERS if kind.serves_controller() => Ok(controllers(context, &request)),
+        CONTROLLERS => mismatch("brokers", "controllers"),
+        other => refuse(ErrorCode::UnsupportedEndpointType, format!("unknown endpoint type {other}")),
+    }
+}
+
+fn brokers(context: &Context, request: &DescribeClusterRequest) -> DescribeClusterResponse {
+    let image = context.broker.metadata.image();
+    let alive = nodes::alive(context, &image);
+    let shown =
+        if request.include_fenced_brokers { nodes::registered(context, &image) } else { alive.clone() };
+    let broker = |node: nodes::Node| {
+        DescribeClusterBroker::default()
+            .with_broker_id(node.id.into())
+            .with_host(StrBytes::from_string(node.host))
+            .with_port(node.port.into())
+            .with_rack(node.rack.map(|rack| StrBytes::from_string(rack.to_string())))
+            .with_is_fenced(node.fenced)
+    };
+    response(context, request, BROKERS)
+        .with_controller_id(metadata::controller(context, &alive).into())
+        .with_brokers(shown.into_iter().map(broker).collect())
+}
+
+/// Lists the registered controllers that have the listener of this connection, and the active one.
+fn controllers(context: &Context, request: &DescribeClusterRequest) -> DescribeClusterResponse {
+    let image = context.broker.metadata.image();
+    let listener = &context.connection.listener.name;
+    let node = |controller: &Arc<ControllerImage>| {
+        let endpoint = controller.endpoints.iter().find(|endpoint| *endpoint.listener == **listener)?;
+        Some(
+            DescribeClusterBroker::default()
+                .with_broker_id(controller.id.into())
+                .with_host(StrBytes::from_string(endpoint.host.to_string()))
+                .with_port(endpoint.port.into()),
+        )
+    };
+    let nodes: Vec<_> = image.controllers.values().filter_map(node).collect();
+    let leader = context.broker.metadata.leader();
+    let active = leader.filter(|leader| nodes.iter().any(|node| node.broker_id.0 == *leader));
+    response(context, request, CONTROLLERS)
+        .with_controller_id(active.unwrap_or(-1).into())
+        .with_brokers(nodes)
+}
+
+fn response(
+    context: &Context,
+    request: &DescribeClusterRequest,
+    endpoint_type: i8,
+) -> DescribeClusterResponse {
+    DescribeClusterResponse::default()
+        .with_endpoint_type(endpoint_type)
+        .with_cluster_id(StrBytes::from_string(context.broker.cluster_id.to_string()))
+        .with_cluster_authorized_operations(context.operations_if(
+            request.include_cluster_authorized_operations,
+            ResourceType::Cluster,
+            CLUSTER,
+        ))
+}

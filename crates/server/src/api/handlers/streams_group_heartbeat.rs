@@ -1,0 +1,351 @@
+//! StreamsGroupHeartbeat (88): lets a member join a streams group, keeps it alive, and returns its tasks
+//! (KIP-1071).
+//!
+//! - The topology is part of the join. Missing internal topics are created here.
+//! - As in Kafka 4.4, there are no regular expressions for source topics, and nobody gets warmup tasks.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::api::context::{Context, Disconnect};
+use crate::api::creation;
+use crate::api::outcome;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_base::types::is_internal_topic;
+use klamm_coordinator::group::streams::configured::InternalTopic;
+use klamm_coordinator::group::streams::configured::{Status, StatusCode};
+use klamm_coordinator::group::streams::endpoints::{EndpointPartitions, TopicPartitions};
+use klamm_coordinator::group::streams::heartbeat::{StreamsHeartbeat, StreamsHeartbeatAnswer};
+use klamm_coordinator::group::streams::streams_record;
+use klamm_coordinator::group::streams::tasks::{self, Offsets, Tasks};
+use klamm_coordinator::group::streams::topology;
+use klamm_metadata::controller::topics::check_name;
+use klamm_protocol::messages::streams_group_heartbeat::{
+    CopartitionGroup, Endpoint, EndpointToPartitions, KeyValue, Status as WireStatus, Subtopology, TaskIds,
+    TaskOffset, TopicInfo, TopicPartition, Topology,
+};
+use klamm_protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
+use klamm_security::acl::Operation;
+
+const JOIN_EPOCH: i32 = 0;
+const LEAVE_STATIC_EPOCH: i32 = -2;
+/// First version whose members can describe their topology.
+const DESCRIPTIONS_FROM: i16 = 1;
+
+/// Feature that has to be finalized.
+const STREAMS_VERSION: &str = "streams.version";
+/// Name of the protocol in `group.coordinator.rebalance.protocols`.
+const STREAMS_PROTOCOL: &str = "streams";
+
+pub(in crate::api) async fn handle(
+    context: &Context,
+    request: StreamsGroupHeartbeatRequest,
+    version: i16,
+) -> Result<StreamsGroupHeartbeatResponse, Disconnect> {
+    let checked = check(context, &request).and_then(|()| heartbeat(context, request, version));
+    let answer = match checked {
+        Ok(heartbeat) => {
+            let (groups, group_id) = (&context.broker.groups, heartbeat.group_id.clone());
+            let answer =
+                groups.ask(&group_id, move |core, now_ms| core.streams_heartbeat(now_ms, &heartbeat)).await;
+            answer.map_err(|error| ApiError { code: context.to_member(error.code), ..error })
+        }
+        Err(error) => Err(error),
+    };
+    let (error_code, error_message) = outcome::code_and_message(&answer);
+    let error_message = error_message.map(|text| text.to_string());
+    let response = StreamsGroupHeartbeatResponse { error_code, error_message, ..Default::default() };
+    let Ok(mut answer) = answer else { return Ok(response) };
+    let missing = std::mem::take(&mut answer.missing_topics);
+    let denied = denied_creations(context, &missing);
+    if !denied.is_empty() {
+        let detail = format!("Unauthorized to CREATE on topics {}.", denied.join(", "));
+        match answer.statuses.iter_mut().find(|status| status.code == StatusCode::MissingInternalTopics) {
+            Some(status) => status.detail += &format!("; {detail}"),
+            None => answer.statuses.push(Status { code: StatusCode::MissingInternalTopics, detail }),
+        }
+    } else if !missing.is_empty() {
+        let lifetime_ms = i64::from(answer.heartbeat_interval_ms) * 2;
+        let failed = creation::start_creating_internal(context, missing, lifetime_ms);
+        add_failures(&mut answer.statuses, &failed);
+    }
+    Ok(with_answer(response, answer))
+}
+
+/// Names of the topics that the client may not create.
+fn denied_creations<'a>(context: &Context, topics: &'a [InternalTopic]) -> Vec<&'a str> {
+    if topics.is_empty() || context.holds_on_cluster(Operation::Create) {
+        return Vec::new();
+    }
+    context.split_topics(Operation::Create, topics.iter().map(|topic| &*topic.name)).1
+}
+
+/// Checks that the streams protocol is enabled.
+pub(in crate::api) fn check_enabled(context: &Context) -> Result<(), ApiError> {
+    let config = context.broker.metadata.broker_config();
+    let configured = config.group_coordinator_rebalance_protocols.iter().any(|name| name == STREAMS_PROTOCOL);
+    if configured && context.broker.metadata.image().feature(STREAMS_VERSION) >= 1 {
+        Ok(())
+    } else {
+        Err(context.reject(ErrorCode::UnsupportedVersion).into())
+    }
+}
+
+fn require(holds: bool, message: &str) -> Result<(), ApiError> {
+    if holds { Ok(()) } else { Err(ApiError::with(ErrorCode::InvalidRequest, message)) }
+}
+
+fn check(context: &Context, request: &StreamsGroupHeartbeatRequest) -> Result<(), ApiError> {
+    check_enabled(context)?;
+    context.check_group(Operation::Read, &request.group_id)?;
+    if let Some(topology) = &request.topology {
+        check_topic_names(topology)?;
+    }
+    let topology = request.topology.iter().flat_map(|topology| &topology.subtopologies);
+    let topics = topology.flat_map(|part| {
+        let internal = part.repartition_source_topics.iter().chain(&part.state_changelog_topics);
+        let named = part.source_topics.iter().chain(&part.repartition_sink_topics).map(String::as_str);
+        named.chain(internal.map(|topic| topic.name.as_str()))
+    });
+    context.check_subscription(topics)?;
+    check_supported(request)?;
+    check_fields(request)
+}
+
+/// Checks that topic names are valid, and that no topic is internal to Kafka.
+fn check_topic_names(topology: &Topology) -> Result<(), ApiError> {
+    let names = |topics: &'_ [TopicInfo]| topics.iter().map(|topic| topic.name.clone()).collect::<Vec<_>>();
+    let mut all: Vec<String> = Vec::new();
+    for subtopology in &topology.subtopologies {
+        all.extend(subtopology.source_topics.iter().cloned());
+        all.extend(subtopology.repartition_sink_topics.iter().cloned());
+        all.extend(names(&subtopology.repartition_source_topics));
+        all.extend(names(&subtopology.state_changelog_topics));
+    }
+    let refuse = |message| Err(ApiError::with(ErrorCode::StreamsInvalidTopology, message));
+    if let Some(name) = all.iter().find(|name| is_internal_topic(name)) {
+        return refuse(format!("A topology cannot use the internal topic {name}."));
+    }
+    if let Some(name) = all.iter().find(|name| check_name(name).is_err()) {
+        return refuse(format!("A topic cannot be named {name}."));
+    }
+    Ok(())
+}
+
+/// Rejects fields of KIP-1071 that Kafka 4.4 does not support either.
+fn check_supported(request: &StreamsGroupHeartbeatRequest) -> Result<(), ApiError> {
+    let mut subtopologies = request.topology.iter().flat_map(|topology| &topology.subtopologies);
+    let by_name = subtopologies.all(|subtopology| subtopology.source_topic_regex.is_empty());
+    require(by_name, "Regular expressions for source topics are not supported yet.")
+}
+
+fn check_fields(request: &StreamsGroupHeartbeatRequest) -> Result<(), ApiError> {
+    require(!request.member_id.trim().is_empty(), "MemberId can't be empty.")?;
+    require(!request.group_id.trim().is_empty(), "GroupId can't be empty.")?;
+    let has_instance = request.instance_id.as_ref().is_none_or(|id| !id.trim().is_empty());
+    require(has_instance, "InstanceId can't be empty.")?;
+    let has_rack = request.rack_id.as_ref().is_none_or(|rack| !rack.trim().is_empty());
+    require(has_rack, "RackId can't be empty.")?;
+    let is_empty = |tasks: &Option<Vec<TaskIds>>| tasks.as_ref().is_some_and(Vec::is_empty);
+    let owned = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
+    if request.member_epoch == JOIN_EPOCH {
+        let has_timeout = request.rebalance_timeout_ms != -1;
+        require(has_timeout, "RebalanceTimeoutMs must be provided in first request.")?;
+        for (tasks, name) in owned.into_iter().zip(["ActiveTasks", "StandbyTasks", "WarmupTasks"]) {
+            require(is_empty(tasks), &format!("{name} must be empty when (re-)joining."))?;
+        }
+        let Some(topology) = &request.topology else {
+            return require(false, "Topology must be non-null when (re-)joining.");
+        };
+        require(topology.epoch >= 0, "The epoch of a topology can't be negative.")?;
+        check_changelogs(topology)?;
+    } else {
+        let has_instance = request.instance_id.is_some() || request.member_epoch != LEAVE_STATIC_EPOCH;
+        require(has_instance, "InstanceId can't be null.")?;
+        require(request.member_epoch >= LEAVE_STATIC_EPOCH, "MemberEpoch must be at least -2.")?;
+        require(request.topology.is_none(), "Topology can only be provided when (re-)joining.")?;
+    }
+    let some = owned.iter().any(|tasks| tasks.is_some());
+    let all = owned.iter().all(|tasks| tasks.is_some());
+    require(all || !some, "If one task-type is non-null, all must be non-null.")
+}
+
+fn check_changelogs(topology: &Topology) -> Result<(), ApiError> {
+    let mut changelogs =
+        topology.subtopologies.iter().flat_map(|subtopology| &subtopology.state_changelog_topics);
+    match changelogs.find(|topic| topic.partitions != 0) {
+        None => Ok(()),
+        Some(TopicInfo { name, partitions, .. }) => {
+            let text = format!(
+                "The changelog topic {name} must not have a number of partitions, which the broker decides, but it has {partitions}."
+            );
+            Err(ApiError::with(ErrorCode::StreamsInvalidTopology, text))
+        }
+    }
+}
+
+fn shared(texts: Vec<String>) -> Vec<Arc<str>> {
+    texts.into_iter().map(Into::into).collect()
+}
+
+fn pairs(pairs: Vec<KeyValue>) -> impl Iterator<Item = (Arc<str>, Arc<str>)> {
+    pairs.into_iter().map(|pair| (pair.key.into(), pair.value.into()))
+}
+
+/// Reads the offsets of tasks, each of which may stand there once.
+fn offsets(sent: Option<Vec<TaskOffset>>) -> Result<Option<Offsets>, ApiError> {
+    let Some(sent) = sent else { return Ok(None) };
+    let mut offsets = Offsets::new();
+    for TaskOffset { subtopology_id, partition, offset, .. } in sent {
+        let task = (subtopology_id.into(), partition);
+        if offsets.contains_key(&task) {
+            let text = format!(
+                "Task offsets contain a duplicate entry for subtopology {} and partition {partition}.",
+                task.0
+            );
+            return Err(ApiError::with(ErrorCode::InvalidRequest, text));
+        }
+        offsets.insert(task, offset);
+    }
+    Ok(Some(offsets))
+}
+
+fn heartbeat(
+    context: &Context,
+    request: StreamsGroupHeartbeatRequest,
+    version: i16,
+) -> Result<StreamsHeartbeat, ApiError> {
+    let task_ids = |tasks: Vec<TaskIds>| -> tasks::TaskIds {
+        let mut all = tasks::TaskIds::new();
+        for tasks in tasks {
+            all.entry(tasks.subtopology_id.into()).or_default().extend(tasks.partitions);
+        }
+        all
+    };
+    let owned = match (request.active_tasks, request.standby_tasks, request.warmup_tasks) {
+        (Some(active), Some(standby), Some(warmup)) => {
+            Some(Tasks { active: task_ids(active), standby: task_ids(standby), warmup: task_ids(warmup) })
+        }
+        _ => None,
+    };
+    let endpoint =
+        |endpoint: Endpoint| streams_record::Endpoint { host: endpoint.host.into(), port: endpoint.port };
+    Ok(StreamsHeartbeat {
+        group_id: request.group_id.into(),
+        member_id: request.member_id.into(),
+        member_epoch: request.member_epoch,
+        endpoint_epoch: request.endpoint_information_epoch,
+        instance_id: request.instance_id.map(Into::into),
+        rack_id: request.rack_id.map(Into::into),
+        rebalance_timeout_ms: request.rebalance_timeout_ms,
+        topology: request.topology.map(topology_of),
+        owned,
+        process_id: request.process_id.map(Into::into),
+        user_endpoint: request.user_endpoint.map(endpoint),
+        client_tags: request.client_tags.map(|tags| pairs(tags).collect()),
+        restored_offsets: offsets(request.task_offsets)?,
+        end_offsets: offsets(request.task_end_offsets)?,
+        describes_topology: version >= DESCRIPTIONS_FROM,
+        shutdown_application: request.shutdown_application,
+        client_id: context.client_id().into(),
+        client_host: context.client_host().into(),
+    })
+}
+
+fn topology_of(topology: Topology) -> topology::Topology {
+    let info = |topic: TopicInfo| topology::TopicInfo {
+        name: topic.name.into(),
+        partitions: topic.partitions,
+        replication_factor: topic.replication_factor,
+        configs: pairs(topic.topic_configs).collect(),
+    };
+    let group = |group: CopartitionGroup| topology::CopartitionGroup {
+        source_topics: group.source_topics,
+        source_topic_regex: group.source_topic_regex,
+        repartition_source_topics: group.repartition_source_topics,
+    };
+    let subtopology = |sent: Subtopology| {
+        let subtopology = topology::Subtopology {
+            source_topics: shared(sent.source_topics),
+            source_topic_regex: shared(sent.source_topic_regex),
+            changelog_topics: sent.state_changelog_topics.into_iter().map(info).collect(),
+            repartition_sink_topics: shared(sent.repartition_sink_topics),
+            repartition_source_topics: sent.repartition_source_topics.into_iter().map(info).collect(),
+            copartition_groups: sent.copartition_groups.into_iter().map(group).collect(),
+        };
+        (sent.subtopology_id.into(), subtopology)
+    };
+    let subtopologies = topology.subtopologies.into_iter().map(subtopology).collect();
+    topology::Topology { epoch: topology.epoch, subtopologies }
+}
+
+/// Adds to the status of missing topics why some could not be created.
+fn add_failures(statuses: &mut [Status], failed: &BTreeMap<Arc<str>, String>) {
+    const NAMED_MAX: usize = 3;
+    let missing = statuses.iter_mut().find(|status| status.code == StatusCode::MissingInternalTopics);
+    let Some(status) = missing.filter(|_| !failed.is_empty()) else { return };
+    let named: Vec<String> =
+        failed.iter().take(NAMED_MAX).map(|(name, error)| format!("{name} ({error})")).collect();
+    let more = match failed.len().saturating_sub(NAMED_MAX) {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    status.detail += &format!("; Creation failed: {}{more}.", named.join(", "));
+}
+
+/// Converts tasks to the wire format.
+pub(in crate::api) fn wire_tasks(tasks: &tasks::TaskIds) -> Vec<TaskIds> {
+    let one = |(id, tasks): (&Arc<str>, &std::collections::BTreeSet<i32>)| TaskIds {
+        subtopology_id: id.to_string(),
+        partitions: tasks.iter().copied().collect(),
+        ..TaskIds::default()
+    };
+    tasks.iter().map(one).collect()
+}
+
+/// Converts an endpoint to the wire format.
+pub(in crate::api) fn wire_endpoint(endpoint: &streams_record::Endpoint) -> Endpoint {
+    Endpoint { host: endpoint.host.to_string(), port: endpoint.port, ..Endpoint::default() }
+}
+
+fn wire_partitions(partitions: TopicPartitions) -> Vec<TopicPartition> {
+    let topic = |(topic, partitions): (Arc<str>, Vec<i32>)| TopicPartition {
+        topic: topic.to_string(),
+        partitions,
+        ..TopicPartition::default()
+    };
+    partitions.into_iter().map(topic).collect()
+}
+
+fn with_answer(
+    response: StreamsGroupHeartbeatResponse,
+    answer: StreamsHeartbeatAnswer,
+) -> StreamsGroupHeartbeatResponse {
+    let status = |status: Status| WireStatus {
+        status_code: status.code.id(),
+        status_detail: status.detail,
+        ..WireStatus::default()
+    };
+    let endpoint = |partitions: EndpointPartitions| EndpointToPartitions {
+        user_endpoint: wire_endpoint(&partitions.endpoint),
+        active_partitions: wire_partitions(partitions.active),
+        standby_partitions: wire_partitions(partitions.standby),
+        ..EndpointToPartitions::default()
+    };
+    let tasks = answer.tasks.as_ref();
+    StreamsGroupHeartbeatResponse {
+        member_id: answer.member_id.to_string(),
+        member_epoch: answer.member_epoch,
+        heartbeat_interval_ms: answer.heartbeat_interval_ms,
+        task_offset_interval_ms: answer.task_offset_interval_ms,
+        acceptable_recovery_lag: answer.acceptable_recovery_lag,
+        topology_description_required: answer.wants_description,
+        status: Some(answer.statuses.into_iter().map(status).collect()),
+        active_tasks: tasks.map(|tasks| wire_tasks(&tasks.active)),
+        standby_tasks: tasks.map(|tasks| wire_tasks(&tasks.standby)),
+        warmup_tasks: tasks.map(|tasks| wire_tasks(&tasks.warmup)),
+        endpoint_information_epoch: answer.endpoint_epoch,
+        partitions_by_user_endpoint: answer.endpoints.map(|all| all.into_iter().map(endpoint).collect()),
+        ..response
+    }
+}

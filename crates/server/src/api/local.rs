@@ -1,0 +1,56 @@
+//! Controller of this node, called by its own broker: the same requests as over the network, without a socket.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+
+use super::connection::{Connection, Listener};
+use super::dispatch;
+use crate::node::BrokerHandles;
+use crate::node::security::listener::ListenerSecurity;
+use klamm_client::{ClientError, LocalController};
+use klamm_config::listener::ListenerKind;
+use klamm_protocol::header::{RequestHeader, decode_response_header};
+
+/// Handler for requests from the broker of this node.
+pub struct OwnController {
+    broker: Weak<BrokerHandles>,
+    connection: Arc<Connection>,
+}
+
+impl OwnController {
+    /// Creates the handler for the controller that is part of `broker`.
+    pub fn new(broker: &Arc<BrokerHandles>) -> Self {
+        let listener = Listener {
+            name: String::new(),
+            kind: ListenerKind::Controller,
+            advertised: None,
+            container_network: Arc::default(),
+            security: Arc::new(ListenerSecurity::open()),
+        };
+        let here = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        let connection = Arc::new(Connection::new(Arc::new(listener), here, here).internal());
+        Self { broker: Arc::downgrade(broker), connection }
+    }
+}
+
+impl LocalController for OwnController {
+    fn serve(&self, header: RequestHeader, body: Bytes) -> BoxFuture<'static, Result<Bytes, ClientError>> {
+        let (broker, connection) = (self.broker.upgrade(), Arc::clone(&self.connection));
+        Box::pin(async move {
+            let unserved = |reason: &dyn std::fmt::Display| ClientError::Malformed(reason.to_string());
+            let broker = broker.ok_or_else(|| unserved(&"the node is stopping"))?;
+            let (key, version) = (header.api_key, header.api_version);
+            let request = dispatch::from_parts(header, body).map_err(|reason| unserved(&reason))?;
+            let context = request.context(&broker, &connection);
+            let running = dispatch::start(request, context).map_err(|reason| unserved(&reason))?;
+            let answered = running.await.map_err(|reason| unserved(&reason))?;
+            let response = answered.ok_or_else(|| unserved(&"there is no response"))?;
+            let mut frame = response.into_frame().map_err(|reason| unserved(&reason))?;
+            decode_response_header(&mut frame, key, version).map_err(|error| unserved(&error))?;
+            Ok(frame)
+        })
+    }
+}

@@ -1,0 +1,103 @@
+//! The leader's side of the schema registry's [conditional appends](klamm_registry_server::leader). They need WRITE on
+//! `_schemas`, as any Produce request to it does.
+
+use bytes::Bytes;
+use kafka_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
+use kafka_protocol::protocol::StrBytes;
+use uuid::Uuid;
+
+use super::context::Context;
+use super::handlers::produce::{count_append, in_sync, record_count};
+use super::schemas::topic::check_keys;
+use crate::node::resolve::{self, TopicRef};
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_base::types::Offset;
+use klamm_log::AppendError;
+use klamm_protocol::messages::{ProduceRequest, ProduceResponse};
+use klamm_registry::TOPIC;
+use klamm_registry_server::leader::{Command, TAG};
+use klamm_security::acl::Operation;
+use klamm_storage::Purpose;
+
+/// A Produce request that carries a command.
+pub(super) struct RegistryAppend {
+    topic_id: Uuid,
+    timeout_ms: i64,
+    field: Bytes,
+}
+
+impl RegistryAppend {
+    /// `None` for an ordinary request.
+    pub(super) fn of(request: &ProduceRequest) -> Option<Self> {
+        let field = request.unknown_tagged_fields.get(&TAG.into())?;
+        let [topic] = &*request.topic_data else { return None };
+        let is_empty = topic
+            .partition_data
+            .iter()
+            .all(|partition| partition.records.as_ref().is_none_or(Bytes::is_empty));
+        (request.acks == -1 && is_empty && !topic.topic_id.is_nil()).then(|| Self {
+            topic_id: topic.topic_id,
+            timeout_ms: request.timeout_ms.into(),
+            field: field.clone(),
+        })
+    }
+
+    pub(super) async fn serve(self, context: &Context) -> ProduceResponse {
+        let answer = PartitionProduceResponse::default();
+        let answer = match self.take_turn_or_append(context).await {
+            Ok(offset) => answer.with_base_offset(offset),
+            Err(ApiError { code, message }) => answer
+                .with_base_offset(-1)
+                .with_error_code(code.code())
+                .with_error_message(message.map(StrBytes::from_string)),
+        };
+        let topic = TopicProduceResponse::default()
+            .with_topic_id(self.topic_id)
+            .with_partition_responses(vec![answer]);
+        ProduceResponse::default().with_responses(vec![topic])
+    }
+
+    async fn take_turn_or_append(&self, context: &Context) -> Result<Offset, ApiError> {
+        let broker = &context.broker;
+        let deadline_ms = broker.clock.steady_ms().saturating_add(self.timeout_ms);
+        let partition = {
+            let image = broker.metadata.image();
+            let topic = context.topic(&image, TopicRef::Id(self.topic_id), Operation::Write)?;
+            if &*topic.name != TOPIC {
+                return Err(ApiError::with(
+                    ErrorCode::InvalidRequest,
+                    format!("only {TOPIC} has conditional appends"),
+                ));
+            }
+            resolve::partition(broker, topic, 0)?
+        };
+        let (writer, command) = Command::decode(self.field.clone()).ok_or(ErrorCode::InvalidRequest)?;
+        let turns = &broker.schemas.turns;
+        match command {
+            Command::TakeTurn => {
+                // The writer cannot tell a refused append from one that failed halfway.
+                partition.may_append_in_sync()?;
+                if let Some(refusal) = broker.logs.store().refusal(Purpose::Records) {
+                    return Err(AppendError::from(refusal).into());
+                }
+                tokio::select! {
+                    biased;
+                    () = turns.take(writer) => Ok(partition.offsets().log_end),
+                    () = broker.clock.sleep_until(deadline_ms) => Err(ErrorCode::RequestTimedOut.into()),
+                    () = broker.stopping.cancelled() => Err(ErrorCode::NotLeaderOrFollower.into()),
+                }
+            }
+            Command::EndTurn => {
+                turns.end(writer);
+                Ok(-1)
+            }
+            Command::Append { offset, epoch, batch } => {
+                let counts = (batch.len(), record_count(&batch));
+                let pending = check_keys(&batch).and_then(|()| partition.append_at(batch, offset, epoch));
+                turns.end(writer);
+                count_append(broker, TOPIC, pending.is_ok().then_some(counts));
+                Ok(in_sync(pending?, &broker.clock, deadline_ms).await?.base_offset)
+            }
+        }
+    }
+}

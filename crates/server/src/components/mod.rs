@@ -1,0 +1,169 @@
+//! Creates the components of a node and connects them.
+
+mod coordinators;
+pub mod tasks;
+
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use futures_util::future::BoxFuture;
+use tokio::sync::{Semaphore, SetOnce};
+use tokio_util::sync::CancellationToken;
+
+use crate::faults::Faults;
+use crate::logging::LogLevels;
+use crate::node::activity::Activity;
+use crate::node::backup::BackupService;
+use crate::node::cluster::identity::Identity;
+use crate::node::cluster::streams_topics::StreamsTopics;
+use crate::node::fetch_bounds::FetchBounds;
+use crate::node::fetch_session::FetchSessions;
+use crate::node::schemas::Schemas;
+use crate::node::security::certificates::Certificates;
+use crate::node::security::logins::Logins;
+use crate::node::security::{authorizer, outbound, token_keys};
+use crate::node::{BrokerHandles, StartError, quotas};
+use crate::telemetry::Telemetry;
+use coordinators::{Shares, Transactions};
+use klamm_base::clock::{Clock, StoryClock};
+use klamm_base::metrics::Metrics;
+use klamm_client::{Address, ControllerChannel, PeerOptions};
+use klamm_config::BrokerConfig;
+use klamm_config::cluster::Controllers;
+use klamm_log::{LogManager, LogSettings};
+use klamm_metadata::image::Endpoint;
+use klamm_metadata::{Metadata, MetadataOptions, ReplicaListener};
+use klamm_replication::manager::{ReplicaManager, ReplicaOptions};
+use klamm_storage::Store;
+
+/// Environment that a broker gets from its caller.
+pub struct Environment<'a> {
+    pub data: &'a Path,
+    pub clock: Clock,
+    pub story: StoryClock,
+    pub levels: LogLevels,
+    pub faults: Option<Arc<Faults>>,
+    pub is_rewound: bool,
+    pub certificates: Arc<Certificates>,
+    pub start_backups: fn(Arc<LogManager>, Clock) -> Box<dyn BackupService>,
+}
+
+/// Registered endpoints of this node, and the controllers of its cluster.
+pub struct Endpoints {
+    pub broker: Vec<Endpoint>,
+    pub controller: Vec<Endpoint>,
+    pub controllers: Controllers,
+    /// Name of the inter-broker listener.
+    pub inter_broker_listener: Arc<str>,
+    /// Address at which other brokers reach this node.
+    pub address: Address,
+}
+
+/// Opens the components. The future is boxed so that it is compiled in this crate, with the tasks that it spawns.
+pub fn open<'a>(
+    store: Store,
+    config: &'a Arc<BrokerConfig>,
+    endpoints: Endpoints,
+    environment: Environment<'a>,
+) -> BoxFuture<'a, Result<Arc<BrokerHandles>, StartError>> {
+    Box::pin(open_in_order(store, config, endpoints, environment))
+}
+
+async fn open_in_order(
+    store: Store,
+    config: &Arc<BrokerConfig>,
+    endpoints: Endpoints,
+    environment: Environment<'_>,
+) -> Result<Arc<BrokerHandles>, StartError> {
+    let Environment { data, clock, story, levels, faults, is_rewound, certificates, start_backups } =
+        environment;
+    let settings = LogSettings {
+        producer_id_expiration_ms: config.producer_id_expiration_ms.into(),
+        replica_lag_time_max_ms: config.replica_lag_time_max_ms,
+        ..LogSettings::default()
+    };
+    let logs = LogManager::open(store.clone(), story, settings)?;
+    let backups = start_backups(Arc::clone(&logs), clock.clone());
+    if is_rewound {
+        logs.rewind();
+    }
+    let security = outbound::Peers::following(config, &certificates)?;
+    let principal =
+        token_keys::first_tokens(config, &security.brokers, &security.controllers, &clock).await?;
+    let replicas = ReplicaManager::new(ReplicaOptions {
+        node_id: config.node_id,
+        logs: Arc::clone(&logs),
+        clock: clock.clone(),
+        config: Arc::clone(config),
+        listener: endpoints.inter_broker_listener,
+        security: Arc::clone(&security.brokers),
+    });
+    let metadata = Metadata::open(MetadataOptions {
+        store,
+        logs: Arc::clone(&logs),
+        clock: clock.clone(),
+        config: Arc::clone(config),
+        endpoints: endpoints.broker,
+        controller_endpoints: endpoints.controller,
+        controllers: endpoints.controllers,
+        replicas: Some(Arc::clone(&replicas) as Arc<dyn ReplicaListener>),
+        seed: rand::random(),
+        security: Arc::clone(&security.controllers),
+    })
+    .await?;
+    let groups = coordinators::open_groups(&metadata, Arc::clone(&logs), clock.clone(), config);
+    let peers =
+        PeerOptions::new(&config.node_id.to_string(), clock.clone()).with_security(&security.controllers);
+    let controller = Arc::new(ControllerChannel::new(metadata.active_controller(), peers));
+    let transactions =
+        Transactions::new(&clock, &logs, &metadata, &groups, &controller, config, &security.brokers);
+    let stopping = CancellationToken::new();
+    let shares = Shares::new(&clock, &logs, &metadata, config, &stopping, &security.brokers);
+    let sessions = usize::try_from(config.max_incremental_fetch_session_cache_slots).unwrap_or(0);
+    let quotas = quotas::open(&metadata, config);
+    let handles = Arc::new(BrokerHandles {
+        node_id: config.node_id,
+        cluster_id: Arc::clone(metadata.cluster_id()),
+        identity: Identity::default(),
+        data_dir: std::path::absolute(data).unwrap_or_else(|_| data.to_owned()),
+        metadata,
+        controller,
+        logs,
+        replicas,
+        remote: OnceLock::new(),
+        groups,
+        transactions: transactions.coordinator,
+        share_state: shares.coordinator,
+        persister: shares.persister,
+        offset_peers: shares.offset_peers,
+        shares: shares.partitions,
+        markers: transactions.markers,
+        verifier: transactions.verifier,
+        metrics: Metrics::new(),
+        activity: Activity::new(clock.now_ms()),
+        backups,
+        faults,
+        levels,
+        telemetry: Arc::new(Telemetry::new(usize::try_from(config.telemetry_max_bytes).unwrap_or(0))),
+        clock,
+        fetch_sessions: FetchSessions::new(sessions),
+        fetch_bounds: FetchBounds::default(),
+        producer_ids: transactions.producer_ids,
+        quotas,
+        certificates,
+        controller_security: security.controllers,
+        broker_security: security.brokers,
+        principal: authorizer::principal(config, principal)?,
+        access: authorizer::access(config)?,
+        logins: Logins::default(),
+        streams_topics: StreamsTopics::default(),
+        schema_checks: Arc::new(Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from))),
+        schemas: Schemas::default(),
+        is_seeding: false.into(),
+        caught_up: SetOnce::new(),
+        stopping,
+    });
+    shares.brokers.create_topics_with(&handles);
+    shares.dead_letters.serve(&handles);
+    Ok(handles)
+}

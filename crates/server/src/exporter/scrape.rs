@@ -1,0 +1,327 @@
+//! One scrape: collects the state of all parts of the broker as metrics.
+//!
+//! A scrape takes about a second at most, whatever the disk or other nodes do: that is the timeout of coordinators
+//! and other brokers, and what they do not report is left out. Everything else is read from memory.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use tokio::task::{JoinError, spawn_blocking};
+
+use super::coordinators::{Transactions, put_coordinators};
+use super::groups::{self, Groups};
+use super::process::{Idle, put_process};
+use super::topics::{is_preferred, put_logs, put_topics};
+use super::{Exporter, count};
+use crate::node::problems;
+use crate::quota::{QuotaKind, Quotas};
+use klamm_base::metrics::{Sheet, table};
+use klamm_log::{LogManager, Reason};
+use klamm_metadata::{Image, Metadata, Status};
+use klamm_quorum::RoleName;
+use klamm_replication::manager::FollowerState;
+use klamm_storage::Usage;
+
+/// Results of the requests that a scrape makes.
+struct Collected {
+    idle: Idle,
+    groups: Option<Groups>,
+    transactions: Option<Transactions>,
+}
+
+/// Returns all metrics of this broker in Prometheus' text format.
+///
+/// # Errors
+/// If the rendering task panicked.
+pub async fn scrape(exporter: Arc<Exporter>) -> Result<String, JoinError> {
+    let idle = exporter.idleness.since_last();
+    let broker = &exporter.broker;
+    let (groups, transactions) = tokio::join!(groups::ask(broker, &exporter.ends), Transactions::ask(broker));
+    let collected = Collected { idle, groups, transactions };
+    // Rendering ten thousand partitions would block a worker thread.
+    spawn_blocking(move || write(&exporter, &collected)).await
+}
+
+fn write(exporter: &Exporter, collected: &Collected) -> String {
+    let broker = &exporter.broker;
+    let sheet = Sheet::new();
+    let image = broker.metadata.image();
+    let now_ms = broker.clock.steady_ms();
+    broker.metrics.run_upkeep();
+    put_process(&sheet, collected.idle);
+    put_broker(&sheet, exporter);
+    put_cluster(&sheet, &image);
+    put_quorum(&sheet, &broker.metadata);
+    put_metadata(&sheet, &broker.metadata.status());
+    put_topics(&sheet, &image, &broker.logs, broker.metadata.node_id());
+    put_followers(&sheet, &broker.replicas.followers());
+    put_logs(&sheet, &broker.logs.all());
+    put_cleaner(&sheet, &broker.logs);
+    put_removals(&sheet, &broker.logs);
+    let store = broker.logs.store();
+    put_store(&sheet, &store.usage(), store.has_lost_synced_writes());
+    put_quotas(&sheet, &broker.quotas, now_ms);
+    put_coordinators(broker, &sheet, now_ms);
+    if let Some(groups) = &collected.groups {
+        groups.put_on(&sheet, &image, &exporter.ends, now_ms);
+    }
+    if let Some(transactions) = &collected.transactions {
+        transactions.put_on(&sheet);
+    }
+    let of_clients = broker.telemetry.render(&sheet, now_ms);
+    broker.certificates.put_metrics(&sheet);
+    broker.shares.put_metrics(&sheet);
+    broker.share_state.put_metrics(&sheet);
+    if let Some(registry) = broker.schemas.started() {
+        registry.put_metrics(&sheet);
+    }
+    if let Some(at_ms) = image.last_backup_ms() {
+        sheet.put(&table::BACKUP_TIME, &[], at_ms / 1_000);
+    }
+    if let Some(remote) = broker.remote.get() {
+        remote.put_metrics(&sheet);
+    } else if let Ok(count @ 1..) = i64::try_from(problems::tiered_partitions(broker)) {
+        sheet.put(&table::REMOTE_FAILING, &[], count);
+    }
+    broker.metrics.render(&sheet) + &of_clients
+}
+
+fn put_broker(sheet: &Sheet, exporter: &Exporter) {
+    let broker = &exporter.broker;
+    sheet.put(&table::BROKER_STATE, &[], exporter.progress.broker_state(broker));
+    let is_offline = !broker.logs.store().health().borrow().is_sound();
+    sheet.put(&table::OFFLINE_LOG_DIRECTORY_COUNT, &[], is_offline.into());
+    let (elections, unclean) = exporter.elections.counts();
+    for (metric, number) in
+        [(&table::LEADER_ELECTIONS, elections), (&table::UNCLEAN_LEADER_ELECTIONS_TOTAL, unclean)]
+    {
+        sheet.put(metric, &[], i64::try_from(number).unwrap_or(i64::MAX));
+    }
+    if let Some(access) = &broker.access {
+        sheet.put(&table::AUTHORIZATION_DENIED, &[], access.denied());
+        sheet.put(&table::AUTHORIZER_DRY_RUN, &[], access.is_dry_run().into());
+    }
+    let (sessions, partitions, evicted) = broker.fetch_sessions.counts();
+    for (metric, number) in [
+        (&table::FETCH_SESSIONS, sessions),
+        (&table::FETCH_SESSION_PARTITIONS, partitions),
+        (&table::FETCH_SESSION_EVICTIONS_TOTAL, evicted),
+    ] {
+        sheet.put(metric, &[], count(number));
+    }
+}
+
+/// Reports the use of client quotas, under the names that the usual rules of the JMX exporter produce.
+fn put_quotas(sheet: &Sheet, quotas: &Quotas, now_ms: i64) {
+    for used in quotas.clients.usages(now_ms) {
+        let labels = [used.kind.name(), &used.user, &used.client_id];
+        // Once with the kind as a label, and once with the kind in the name.
+        let (rate, others) = match used.kind {
+            QuotaKind::Produce => {
+                (&table::QUOTA_BYTE_RATE, Some([&table::PRODUCE_BYTE_RATE, &table::PRODUCE_THROTTLE_TIME]))
+            }
+            QuotaKind::Fetch => {
+                (&table::QUOTA_BYTE_RATE, Some([&table::FETCH_BYTE_RATE, &table::FETCH_THROTTLE_TIME]))
+            }
+            QuotaKind::Request => (
+                &table::QUOTA_REQUEST_TIME,
+                Some([&table::REQUEST_REQUEST_TIME, &table::REQUEST_THROTTLE_TIME]),
+            ),
+            QuotaKind::ControllerMutation => (&table::QUOTA_MUTATION_RATE, None),
+        };
+        sheet.put_f64(rate, &labels, used.rate);
+        if let Some([rate, throttle]) = others {
+            sheet.put_f64(rate, &labels[1..], used.rate);
+            if let Some(throttle_ms) = used.throttle_ms {
+                sheet.put_f64(throttle, &labels[1..], throttle_ms);
+            }
+        }
+        if let Some(tokens) = used.tokens {
+            sheet.put_f64(&table::QUOTA_TOKENS, &labels, tokens);
+        }
+        if let Some(throttle_ms) = used.throttle_ms {
+            sheet.put_f64(&table::QUOTA_THROTTLE_TIME, &labels, throttle_ms);
+        }
+    }
+    if let Some(percents) = quotas.clients.exempt_percents(now_ms) {
+        sheet.put_f64(&table::QUOTA_EXEMPT_REQUEST_TIME, &[QuotaKind::Request.name()], percents);
+    }
+}
+
+fn put_cluster(sheet: &Sheet, image: &Image) {
+    let active = image.brokers.values().filter(|broker| broker.is_active()).count();
+    let all = || image.topics.iter().flat_map(|topic| topic.partitions().map(|(_, partition)| partition));
+    let without_leader = all().filter(|partition| partition.serving_leader() < 0).count();
+    let not_preferred = all().filter(|partition| !is_preferred(partition)).count();
+    for (metric, value) in [
+        (&table::GLOBAL_TOPIC_COUNT, image.topics.len()),
+        (&table::GLOBAL_PARTITION_COUNT, image.topics.partition_count()),
+        (&table::OFFLINE_PARTITIONS_COUNT, without_leader),
+        (&table::PREFERRED_REPLICA_IMBALANCE_COUNT, not_preferred),
+        (&table::ACTIVE_BROKER_COUNT, active),
+        (&table::FENCED_BROKER_COUNT, image.brokers.len() - active),
+        (&table::BROKERS, image.brokers.len()),
+    ] {
+        sheet.put(metric, &[], count(value));
+    }
+    for broker in image.brokers.values() {
+        let address = broker
+            .endpoints
+            .first()
+            .map(|endpoint| format!("{}:{}", endpoint.host, endpoint.port))
+            .unwrap_or_default();
+        sheet.put(&table::BROKER_INFO, &[&broker.id.to_string(), &address], 1);
+    }
+}
+
+fn put_quorum(sheet: &Sheet, metadata: &Metadata) {
+    // A quorum that is stopping does not respond.
+    let Some(quorum) = metadata.quorum().status() else { return };
+    let leads = quorum.role == RoleName::Leader;
+    sheet.put(&table::RAFT_CURRENT_STATE, &[quorum.role.as_str()], 1);
+    sheet.put(&table::RAFT_CURRENT_LEADER, &[], quorum.leader.unwrap_or(-1).into());
+    sheet.put(&table::RAFT_CURRENT_EPOCH, &[], quorum.epoch.into());
+    // A leader has voted for itself.
+    let voted = if leads { quorum.leader } else { quorum.voted };
+    sheet.put(&table::RAFT_CURRENT_VOTE, &[], voted.unwrap_or(-1).into());
+    sheet.put(&table::RAFT_HIGH_WATERMARK, &[], quorum.high_watermark.unwrap_or(-1));
+    sheet.put(&table::RAFT_LOG_END_OFFSET, &[], quorum.log_end);
+    sheet.put(&table::RAFT_NUMBER_OF_VOTERS, &[], i64::try_from(quorum.voters).unwrap_or(i64::MAX));
+    let rates = metadata.quorum().rates();
+    sheet.put_f64(&table::RAFT_APPEND_RECORDS_RATE, &[], rates.appended_per_second);
+    sheet.put_f64(&table::RAFT_FETCH_RECORDS_RATE, &[], rates.fetched_per_second);
+    let latencies = [
+        (&table::RAFT_COMMIT_LATENCY_AVG, &table::RAFT_COMMIT_LATENCY_MAX, rates.commit),
+        (&table::RAFT_ELECTION_LATENCY_AVG, &table::RAFT_ELECTION_LATENCY_MAX, rates.election),
+    ];
+    for (average, max, latency) in latencies {
+        let Some(latency) = latency else { continue };
+        sheet.put_f64(average, &[], latency.average_ms);
+        sheet.put_f64(max, &[], latency.max_ms);
+    }
+    sheet.put(&table::RAFT_LOG_END_EPOCH, &[], quorum.log_end_epoch.into());
+    if let Some(observers) = quorum.observers {
+        sheet.put(&table::RAFT_NUMBER_OF_OBSERVERS, &[], count(observers));
+        sheet.put(&table::RAFT_UNCOMMITTED_VOTER_CHANGE, &[], quorum.is_voter_change_uncommitted.into());
+    }
+    let traffic = metadata.quorum().traffic();
+    for (metric, total) in [
+        (&table::RAFT_CHANNEL_INCOMING_BYTES, &traffic.bytes_in),
+        (&table::RAFT_CHANNEL_OUTGOING_BYTES, &traffic.bytes_out),
+        (&table::RAFT_CHANNEL_REQUESTS, &traffic.requests),
+        (&table::RAFT_CHANNEL_RESPONSES, &traffic.responses),
+    ] {
+        sheet.put(metric, &[], i64::try_from(total.load(Ordering::Relaxed)).unwrap_or(i64::MAX));
+    }
+}
+
+/// Reports the position of this node in the metadata log, and its state as a controller.
+fn put_metadata(sheet: &Sheet, status: &Status) {
+    for (metric, value) in [
+        (&table::ACTIVE_CONTROLLER_COUNT, status.is_active.into()),
+        (&table::NEW_ACTIVE_CONTROLLERS_COUNT, status.activations),
+        (&table::METADATA_ERROR_COUNT, status.load_errors + status.apply_errors),
+        (&table::LAST_APPLIED_RECORD_OFFSET, status.applied),
+        (&table::LAST_APPLIED_RECORD_TIMESTAMP, status.applied_timestamp_ms),
+        (&table::LAST_APPLIED_RECORD_LAG_MS, status.lag_ms),
+        (&table::EVENT_QUEUE_TIME_MS, status.queue_ms),
+        (&table::BROKER_LAST_APPLIED_RECORD_OFFSET, status.applied),
+        (&table::BROKER_LAST_APPLIED_RECORD_LAG_MS, status.lag_ms),
+        (&table::BROKER_METADATA_LOAD_ERRORS, status.load_errors),
+        (&table::BROKER_METADATA_APPLY_ERRORS, status.apply_errors),
+    ] {
+        sheet.put(metric, &[], value);
+    }
+    if let Some((age_ms, bytes)) = status.snapshot {
+        sheet.put(&table::SNAPSHOT_AGE_MS, &[], age_ms);
+        sheet.put(&table::SNAPSHOT_BYTES, &[], bytes);
+    }
+}
+
+fn put_followers(sheet: &Sheet, followers: &FollowerState) {
+    for (topic, partition, lag) in &followers.lags {
+        sheet.put(&table::FETCHER_LAG, &[topic, &partition.to_string()], lag.unwrap_or(-1));
+    }
+    let max_lag = followers.lags.iter().filter_map(|(_, _, lag)| *lag).max().unwrap_or(0);
+    sheet.put(&table::FETCHER_MAX_LAG, &[], max_lag);
+    let failed = i64::try_from(followers.failed).unwrap_or(i64::MAX);
+    sheet.put(&table::FETCHER_FAILED_PARTITIONS, &[], failed);
+}
+
+fn put_removals(sheet: &Sheet, logs: &LogManager) {
+    let mut counts = logs.removals().counts();
+    counts.entry(("local", Reason::Retention)).or_default();
+    for ((tier, reason), number) in counts {
+        sheet.put(&table::LOG_REMOVALS_TOTAL, &[tier, reason.name()], number);
+    }
+    sheet.put(&table::LOG_STRAY_PARTITIONS, &[], count(logs.strays().len()));
+    sheet.put(&table::LOG_COMMITTED_TRUNCATIONS, &[], count(logs.committed_truncations()));
+}
+
+fn put_cleaner(sheet: &Sheet, logs: &LogManager) {
+    let cleaner = logs.cleaner_metrics();
+    for (metric, value) in [
+        (&table::CLEANER_MAX_DIRTY_PERCENT, cleaner.max_dirty_percent),
+        (&table::CLEANER_TIME_SINCE_LAST_RUN_MS, cleaner.since_last_run_ms),
+        (&table::CLEANER_MAX_BUFFER_UTILIZATION_PERCENT, cleaner.max_buffer_utilization_percent),
+        (&table::CLEANER_RECOPY_PERCENT, cleaner.recopy_percent),
+        (&table::CLEANER_MAX_CLEAN_TIME_SECS, cleaner.max_clean_time_secs),
+        (&table::CLEANER_MAX_COMPACTION_DELAY_SECS, cleaner.max_compaction_delay_secs),
+        (&table::CLEANER_DEAD_THREAD_COUNT, 0),
+    ] {
+        sheet.put(metric, &[], value);
+    }
+    let directory = logs.store().directory().display().to_string();
+    sheet.put(&table::CLEANER_UNCLEANABLE_PARTITIONS, &[&directory], cleaner.uncleanable_partitions);
+    sheet.put(&table::CLEANER_UNCLEANABLE_BYTES, &[&directory], cleaner.uncleanable_bytes);
+}
+
+/// Reports the disk use and the write stalls of the store.
+fn put_store(sheet: &Sheet, usage: &Usage, has_lost_synced_writes: bool) {
+    for (metric, bytes) in [
+        (&table::STORE_LIVE_BYTES, usage.live_bytes),
+        (&table::STORE_GARBAGE_BYTES, usage.garbage_bytes),
+        (&table::STORE_UNFLUSHED_BYTES, usage.unflushed_bytes),
+        (&table::STORE_REWRITTEN_BYTES_TOTAL, usage.rewritten_bytes),
+    ] {
+        sheet.put(metric, &[], i64::try_from(bytes).unwrap_or(i64::MAX));
+    }
+    sheet.put_f64(&table::STORE_WRITE_STALL_SECONDS_TOTAL, &[], usage.write_stall.as_secs_f64());
+    sheet.put(&table::STORE_WRITE_STALLED, &[], usage.is_write_stalled.into());
+    sheet.put(&table::STORE_LOST_SYNCED_WRITES, &[], has_lost_synced_writes.into());
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn the_usage_of_the_store_is_reported() {
+        let usage = Usage {
+            live_bytes: 5_000_000_000,
+            garbage_bytes: 20,
+            unflushed_bytes: 30,
+            rewritten_bytes: 40,
+            write_stall: Duration::from_millis(1_500),
+            is_write_stalled: true,
+        };
+        let sheet = Sheet::new();
+        put_store(&sheet, &usage, false);
+        let text = sheet.render();
+        let values: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("kafka_log_store_")).collect();
+        assert_eq!(
+            values,
+            [
+                "garbage_bytes 20",
+                "live_bytes 5000000000",
+                "lost_synced_writes 0",
+                "rewritten_bytes_total 40",
+                "unflushed_bytes 30",
+                "write_stall_seconds_total 1.5",
+                "write_stalled 1",
+            ]
+        );
+    }
+}

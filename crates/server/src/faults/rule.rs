@@ -1,0 +1,627 @@
+//! Rule syntax: one line of text, or JSON with the same keywords.
+//!
+//! | part | keywords |
+//! |---|---|
+//! | which | APIs (comma-separated, or `*`); `topic` `partition` `group` `txn` `client` `user` `node` (`*` globs) |
+//! | when | `skip=N`, `times=N` or `always` or `for=5s`, `share=0.1`; once by default, always with `share` |
+//! | where | `after` the request is processed; by default before |
+//! | what | `error=NAME` `cut` `hang` `delay=2s` `throttle=2s` `hold=NAME` `corrupt` `observe` `event="…"` |
+
+use std::time::Duration;
+
+use regex::Regex;
+use serde_json::Value;
+
+use super::{errors, json, scope};
+use klamm_base::error::ErrorCode;
+use klamm_security::caller::Caller;
+
+/// Request as rules see it.
+#[derive(Clone, Copy, Debug)]
+pub struct Call<'a> {
+    pub api: &'a str,
+    pub client: &'a str,
+    pub user: &'a str,
+    pub node: i32,
+}
+
+/// Resource that a request addresses. A request for several partitions has one target for each.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Target {
+    pub topic: Option<String>,
+    pub partition: Option<i32>,
+    pub group: Option<String>,
+    pub transaction: Option<String>,
+}
+
+/// Keyword that filters requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Selector {
+    Topic,
+    Partition,
+    Group,
+    Transaction,
+    Client,
+    User,
+    Node,
+}
+
+const SELECTORS: [(&str, Selector); 7] = [
+    ("topic", Selector::Topic),
+    ("partition", Selector::Partition),
+    ("group", Selector::Group),
+    ("txn", Selector::Transaction),
+    ("client", Selector::Client),
+    ("user", Selector::User),
+    ("node", Selector::Node),
+];
+
+impl Selector {
+    fn name(self) -> &'static str {
+        SELECTORS.iter().find(|(_, selector)| *selector == self).map_or("", |(name, _)| name)
+    }
+}
+
+/// All other keywords.
+const WORDS: [&str; 15] = [
+    "skip", "times", "always", "for", "share", "after", "error", "cut", "hang", "delay", "throttle", "hold",
+    "corrupt", "observe", "event",
+];
+
+/// Number of requests, or time, for which a rule applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Limit {
+    Times(u64),
+    Always,
+    For(Duration),
+}
+
+/// Fault to inject into a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Action {
+    Error(ErrorCode),
+    /// Closes the connection without a response.
+    Cut,
+    /// Never responds.
+    Hang,
+    Delay(Duration),
+    /// Reports a throttle time to the client, and stops reading from the connection for that long.
+    Throttle(Duration),
+    /// Waits until the name is released.
+    Hold(String),
+    /// Corrupts the records in the response.
+    Corrupt,
+    /// Only counts matching requests.
+    Observe,
+    /// Triggers a cluster event first.
+    Event(Event),
+}
+
+/// Cluster event: a name with arguments, such as `delete-records topic=orders before=100`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Event {
+    pub name: &'static str,
+    values: Vec<(String, String)>,
+    /// Identity that the event runs as: the caller that requested it or added its rule.
+    pub caller: Caller,
+}
+
+/// Each event with its required and its optional arguments.
+const EVENTS: [(&str, &[&str], &[&str]); 13] = [
+    ("compact", &["topic"], &["partition"]),
+    ("create-topic", &["topic"], &["partitions"]),
+    ("delete-records", &["topic", "before"], &["partition"]),
+    ("disk-full", &["for"], &["node"]),
+    ("expire-member", &["group"], &["client"]),
+    ("fence", &["txn"], &[]),
+    ("forget-offsets", &["group"], &[]),
+    ("move-coordinator", &[], &["group", "txn"]),
+    ("move-leader", &["topic"], &["partition"]),
+    ("rebalance", &["group"], &[]),
+    ("recreate-topic", &["topic"], &[]),
+    ("start-node", &["node"], &[]),
+    ("stop-node", &["node"], &[]),
+];
+
+impl Event {
+    /// Parses an event.
+    ///
+    /// # Errors
+    /// A message that describes the expected syntax.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let mut words = words(text)?.into_iter();
+        let name = words.next().map(|(name, _)| name).unwrap_or_default();
+        let Some((name, needed, others)) = EVENTS.iter().find(|(known, ..)| *known == name) else {
+            let known: Vec<_> = EVENTS.iter().map(|(known, ..)| *known).collect();
+            return Err(format!("unknown event {name}: expected {}", known.join(", ")));
+        };
+        let mut values = Vec::new();
+        for (key, value) in words {
+            if !needed.contains(&&*key) && !others.contains(&&*key) {
+                let known = [*needed, *others].concat().join(", ");
+                return Err(format!("{name} has no parameter {key}: expected {known}"));
+            }
+            if values.iter().any(|(given, _)| *given == key) {
+                return Err(format!("{name} has {key} twice: use two events"));
+            }
+            let value = value.filter(|value| !value.is_empty());
+            let value = value.ok_or_else(|| format!("{name}: {key} needs a value: expected {key}=…"))?;
+            values.push((key, value));
+        }
+        if let Some(missing) = needed.iter().find(|key| !values.iter().any(|(given, _)| given == *key)) {
+            return Err(format!("{name} needs {missing}: expected {name} {missing}=…"));
+        }
+        let event = Self { name, values, caller: Caller::Node };
+        event.check()?;
+        Ok(event)
+    }
+
+    /// Rejects arguments with which the event could have no effect.
+    fn check(&self) -> Result<(), String> {
+        let name = self.name;
+        for (key, value) in &self.values {
+            let fix = match &**key {
+                "topic" if value.contains('*') => "expected one topic, as events do not support patterns",
+                "topic" => {
+                    scope::check_pattern(key, value)?;
+                    continue;
+                }
+                "node" | "partition" if self.number::<i32>(key)? < Some(0) => {
+                    "expected a non-negative integer"
+                }
+                "partitions" if self.number::<i32>(key)? < Some(1) => "expected a positive integer",
+                "before" if self.number::<i64>(key)?.is_some_and(|before| before < 1 && before != -1) => {
+                    "expected a positive offset, or -1 for all records"
+                }
+                "for" if duration(value)?.is_zero() => "expected a positive duration",
+                _ => continue,
+            };
+            return Err(format!("{name} has no effect with {key}={value}: {fix}"));
+        }
+        if name == "move-coordinator" && self.values.len() != 1 {
+            return Err("move-coordinator needs either group= or txn=".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Returns an argument's value; empty if it was not given.
+    #[must_use]
+    pub fn value(&self, key: &str) -> &str {
+        self.values.iter().find(|(name, _)| name == key).map_or("", |(_, value)| value)
+    }
+
+    /// Parses a numeric argument; `None` if it was not given.
+    ///
+    /// # Errors
+    /// If the value is not a number.
+    pub fn number<T: std::str::FromStr>(&self, key: &str) -> Result<Option<T>, String> {
+        let value = self.value(key);
+        if value.is_empty() {
+            return Ok(None);
+        }
+        value.parse().map(Some).map_err(|_| format!("{}: {key}={value} is not a number", self.name))
+    }
+}
+
+/// A fault injection rule.
+#[derive(Clone, Debug)]
+pub struct Rule {
+    /// The rule as it was given.
+    pub text: String,
+    /// Names of APIs; empty for all.
+    apis: Vec<String>,
+    selectors: Vec<(Selector, Regex)>,
+    pub skip: u64,
+    pub limit: Limit,
+    /// Fraction of the matching requests to affect, from 0 to 1.
+    pub share: Option<f64>,
+    /// True if the fault is injected after the request is processed.
+    pub after: bool,
+    pub action: Action,
+}
+
+/// A keyword with its optional value.
+pub(super) type Word = (String, Option<String>);
+
+/// Splits a line at whitespace. Quotes preserve whitespace in a value, as in a shell.
+fn words(text: &str) -> Result<Vec<Word>, String> {
+    let mut found = Vec::new();
+    let mut rest = text.trim_start();
+    while !rest.is_empty() {
+        let (mut word, mut quote) = (String::new(), None);
+        let mut end = rest.len();
+        for (at, character) in rest.char_indices() {
+            match (quote, character) {
+                (Some(open), _) if character == open => quote = None,
+                (Some(_), _) => word.push(character),
+                (None, '"' | '\'') => quote = Some(character),
+                (None, _) if character.is_whitespace() => {
+                    end = at;
+                    break;
+                }
+                (None, _) => word.push(character),
+            }
+        }
+        if quote.is_some() {
+            return Err("unterminated quote".to_owned());
+        }
+        found.push(match word.split_once('=') {
+            Some((key, value)) => (key.to_owned(), Some(value.to_owned())),
+            None => (word, None),
+        });
+        rest = rest[end..].trim_start();
+    }
+    Ok(found)
+}
+
+/// Parses `250ms`, `1.5s`, `5m`, `1h30m` or `7d`.
+///
+/// # Errors
+/// If the string is not a duration.
+pub fn duration(text: &str) -> Result<Duration, String> {
+    klamm_base::types::datetime::parse_duration_ms(text).map(|ms| Duration::from_millis(ms.unsigned_abs()))
+}
+
+/// Compiles a glob in which `*` matches any string.
+fn glob(text: &str) -> Result<Regex, String> {
+    let pattern = regex::escape(text).replace("\\*", ".*");
+    Regex::new(&format!("^(?s:{pattern})$")).map_err(|error| error.to_string())
+}
+
+/// True if some string matches both patterns.
+fn overlap(one: &str, other: &str) -> bool {
+    fn ends(pattern: &str) -> Option<(&str, &str)> {
+        Some((pattern.split_once('*')?.0, pattern.rsplit_once('*')?.1))
+    }
+    match (ends(one), ends(other)) {
+        (Some((start, end)), Some((other_start, other_end))) => {
+            (start.starts_with(other_start) || other_start.starts_with(start))
+                && (end.ends_with(other_end) || other_end.ends_with(end))
+        }
+        (None, _) => glob(other).is_ok_and(|pattern| pattern.is_match(one)),
+        (Some(_), None) => overlap(other, one),
+    }
+}
+
+impl Rule {
+    /// Parses the one-line form of a rule.
+    ///
+    /// # Errors
+    /// A message that describes the expected syntax.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let mut words = words(text)?.into_iter();
+        let Some((apis, None)) = words.next() else {
+            return Err("a rule begins with an API, as in Produce topic=orders cut, or with *".to_owned());
+        };
+        Self::new(text.trim().to_owned(), apis.split(','), words)
+    }
+
+    /// Parses the JSON form of a rule: `{"api": ["Produce"], "topic": "orders", "after": true, "cut": true}`.
+    ///
+    /// # Errors
+    /// A message that describes the expected syntax.
+    pub fn from_json(value: &Value) -> Result<Self, String> {
+        if let Value::String(text) = value {
+            return Self::parse(text);
+        }
+        if !value.is_object() {
+            return Err("a rule must be a string or an object".to_owned());
+        }
+        let (apis, words) = json::parse(value)?;
+        Self::new(value.to_string(), apis.iter().map(String::as_str), words)
+    }
+
+    fn new<'a>(
+        text: String,
+        apis: impl IntoIterator<Item = &'a str>,
+        words: impl IntoIterator<Item = Word>,
+    ) -> Result<Self, String> {
+        let apis: Vec<_> = apis.into_iter().map(str::trim).collect();
+        if apis.len() > 1 && apis.contains(&"*") {
+            return Err("* matches all APIs and cannot be combined with others".to_owned());
+        }
+        let names = apis.into_iter().filter(|api| *api != "*").map(|api| errors::api(api).map(str::to_owned));
+        let names = names.collect::<Result<Vec<_>, _>>()?;
+        let mut seen: Vec<Word> = Vec::new();
+        let (mut selectors, mut actions) = (Vec::new(), Vec::new());
+        let (mut skip, mut limits, mut share, mut after) = (0, Vec::new(), None, false);
+        for (key, value) in words {
+            let mut earlier =
+                seen.iter().filter(|(name, _)| *name == key).filter_map(|(_, value)| value.as_deref());
+            let is_filter = SELECTORS.iter().any(|(name, _)| *name == key);
+            let now = value.as_deref().unwrap_or_default();
+            if earlier.any(|earlier| if is_filter { !overlap(earlier, now) } else { earlier != now }) {
+                return Err(format!("the rule has {key} twice: remove one, or use two rules"));
+            }
+            seen.push((key.clone(), value.clone()));
+            if let Some((_, selector)) = SELECTORS.iter().find(|(name, _)| *name == key) {
+                let value = value.ok_or_else(|| format!("{key} needs a value: expected {key}=…"))?;
+                scope::check_pattern(&key, &value)?;
+                selectors.push((*selector, glob(&value)?));
+                continue;
+            }
+            let has_value = ["skip", "times", "for", "share", "error", "delay", "throttle", "hold", "event"]
+                .contains(&&*key);
+            let given = match (has_value, value) {
+                (true, Some(value)) => value,
+                (false, None) => String::new(),
+                (true, None) => return Err(format!("{key} needs a value: expected {key}=…")),
+                (false, Some(_)) if WORDS.contains(&&*key) => {
+                    return Err(format!("{key} takes no value: use only {key}"));
+                }
+                (false, Some(_)) => String::new(),
+            };
+            let number = || given.parse().map_err(|_| format!("{key}={given} is not a number"));
+            match &*key {
+                "skip" => skip = number()?,
+                "times" => limits.push(Limit::Times(number()?)),
+                "always" => limits.push(Limit::Always),
+                "for" => limits.push(Limit::For(duration(&given)?)),
+                "share" => {
+                    let part = given.parse().ok().filter(|part| (0.0..=1.0).contains(part));
+                    share = Some(part.ok_or_else(|| format!("share={given} is not between 0 and 1"))?);
+                }
+                "after" => after = true,
+                "error" => actions.push(Action::Error(errors::error(&given, &names)?)),
+                "cut" => actions.push(Action::Cut),
+                "hang" => actions.push(Action::Hang),
+                "delay" => actions.push(Action::Delay(duration(&given)?)),
+                "throttle" => actions.push(Action::Throttle(duration(&given)?)),
+                "hold" => actions.push(Action::Hold(given)),
+                "corrupt" => actions.push(Action::Corrupt),
+                "observe" => actions.push(Action::Observe),
+                "event" => actions.push(Action::Event(Event::parse(&given)?)),
+                _ => {
+                    let selectors = SELECTORS.iter().map(|(name, _)| *name);
+                    let known: Vec<_> = selectors.chain(WORDS).collect();
+                    return Err(format!("unknown keyword {key}: expected {}", known.join(", ")));
+                }
+            }
+        }
+        let action = match <[Action; 1]>::try_from(actions) {
+            Ok([action]) => action,
+            Err(actions) if actions.is_empty() => {
+                return Err("the rule has no action: add cut, hang, error=NAME, delay=2s, …".to_owned());
+            }
+            Err(_) => return Err("the rule has more than one action: use two rules".to_owned()),
+        };
+        let limit = match limits.as_slice() {
+            [] if share.is_some() => Limit::Always,
+            [] => Limit::Times(1),
+            [limit] => *limit,
+            _ => return Err("times, always and for are mutually exclusive".to_owned()),
+        };
+        let rule = Self { text, apis: names, selectors, skip, limit, share, after, action };
+        rule.check()?;
+        Ok(rule)
+    }
+
+    /// Rejects a rule that can never match or would have no effect.
+    fn check(&self) -> Result<(), String> {
+        let filters: Vec<_> = self.selectors.iter().map(|(selector, _)| selector.name()).collect();
+        let checked = self.apis.iter().map(|api| scope::check_filters(api, &filters));
+        checked.reduce(Result::or).unwrap_or(Ok(()))?;
+        if self.action == Action::Corrupt && self.apis != ["Fetch"] {
+            return Err("corrupt applies only to Fetch".to_owned());
+        }
+        let zero = [
+            ("times", self.limit == Limit::Times(0)),
+            ("for", self.limit == Limit::For(Duration::ZERO)),
+            ("share", self.share.is_some_and(|share| share <= 0.0)),
+            ("delay", self.action == Action::Delay(Duration::ZERO)),
+            ("throttle", self.action == Action::Throttle(Duration::ZERO)),
+        ];
+        if let Some((word, _)) = zero.iter().find(|(_, is_zero)| *is_zero) {
+            return Err(format!("the rule has no effect with {word}=0: expected a positive value"));
+        }
+        if self.action == Action::Hold(String::new()) {
+            return Err("hold needs a name: expected hold=NAME".to_owned());
+        }
+        Ok(())
+    }
+
+    /// True unless the rule has this filter and the value does not match it.
+    pub fn accepts(&self, filter: &str, value: &str) -> bool {
+        self.selectors.iter().all(|(selector, pattern)| selector.name() != filter || pattern.is_match(value))
+    }
+
+    /// True if the rule applies to this API.
+    #[must_use]
+    pub fn is_about(&self, api: &str) -> bool {
+        self.apis.is_empty() || self.apis.iter().any(|name| name == api)
+    }
+
+    /// True if the rule filters by topic or partition.
+    #[must_use]
+    pub fn names_topics(&self) -> bool {
+        self.selectors.iter().any(|(selector, _)| matches!(selector, Selector::Topic | Selector::Partition))
+    }
+
+    /// True if the rule matches the request.
+    #[must_use]
+    pub fn fits(&self, call: &Call<'_>, targets: &[Target]) -> bool {
+        let fits = |(selector, pattern): &(Selector, Regex)| match selector {
+            Selector::Client => pattern.is_match(call.client),
+            Selector::User => pattern.is_match(call.user),
+            Selector::Node => pattern.is_match(&call.node.to_string()),
+            Selector::Topic | Selector::Partition | Selector::Group | Selector::Transaction => true,
+        };
+        // Errors are injected per target, so a request without targets cannot get one.
+        let needs_target = self.has_targets() || matches!(self.action, Action::Error(_));
+        self.is_about(call.api)
+            && self.selectors.iter().all(fits)
+            && (targets.is_empty() && !needs_target || targets.iter().any(|target| self.hits(target)))
+    }
+
+    fn has_targets(&self) -> bool {
+        let is_of_request = |selector| matches!(selector, Selector::Client | Selector::User | Selector::Node);
+        self.selectors.iter().any(|(selector, _)| !is_of_request(*selector))
+    }
+
+    /// True if the rule matches this target of a request.
+    #[must_use]
+    pub fn hits(&self, target: &Target) -> bool {
+        let is =
+            |pattern: &Regex, name: &Option<String>| name.as_ref().is_some_and(|name| pattern.is_match(name));
+        self.selectors.iter().all(|(selector, pattern)| match selector {
+            Selector::Topic => is(pattern, &target.topic),
+            Selector::Partition => is(pattern, &target.partition.map(|partition| partition.to_string())),
+            Selector::Group => is(pattern, &target.group),
+            Selector::Transaction => is(pattern, &target.transaction),
+            Selector::Client | Selector::User | Selector::Node => true,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use serde_json::json;
+
+    use super::*;
+
+    fn rule(text: &str) -> Rule {
+        Rule::parse(text).unwrap_or_else(|error| panic!("{text}: {error}"))
+    }
+
+    #[test]
+    fn a_rule_reads_like_a_sentence() {
+        let cut = rule("Produce topic=o* after cut");
+        assert!(cut.after && cut.action == Action::Cut && cut.limit == Limit::Times(1));
+        let event = rule("OffsetCommit,Heartbeat group=g for=5s event='rebalance group=\"a b\"'");
+        let Action::Event(event) = event.action else { panic!("an event") };
+        assert_eq!((event.name, event.value("group"), event.value("topic")), ("rebalance", "a b", ""));
+        let json = json!({"api": ["Produce"], "topic": "orders", "after": true, "error": "NOT_ENOUGH_REPLICAS", "times": 3});
+        let json = Rule::from_json(&json).expect("a rule");
+        assert!(
+            json.after
+                && json.action == Action::Error(ErrorCode::NotEnoughReplicas)
+                && json.limit == Limit::Times(3)
+        );
+        assert_eq!(duration("7d"), Ok(Duration::from_secs(604_800)));
+    }
+
+    #[test]
+    fn a_rule_fits_requests_by_all_its_words() {
+        let call = Call { api: "Produce", client: "billing-1", user: "alice", node: 2 };
+        let target = |topic: &str, partition| Target {
+            topic: Some(topic.to_owned()),
+            partition: Some(partition),
+            ..Target::default()
+        };
+        let targets = [target("orders", 0), target("payments", 1)];
+        for (text, fits) in [
+            ("* cut", true),
+            ("Produce client=billing-* user=alice node=2 cut", true),
+            ("Fetch cut", false),
+            ("* node=1 cut", false),
+            ("* topic=orders partition=0 cut", true),
+            ("* topic=orders partition=1 cut", false),
+            ("* group=g cut", false),
+        ] {
+            assert_eq!(rule(text).fits(&call, &targets), fits, "{text}");
+        }
+        assert!(rule("* cut").fits(&call, &[]) && !rule("* topic=* cut").fits(&call, &[]));
+    }
+
+    #[test]
+    fn a_rule_is_accepted_if_a_part_of_it_can_match() {
+        let call = Call { api: "Produce", client: "a", user: "alice", node: 1 };
+        let targets = [Target { topic: Some("orders".to_owned()), partition: Some(0), ..Target::default() }];
+        for text in [
+            "Produce,EndTxn topic=orders cut",
+            "Metadata,Produce topic=orders partition=0 cut",
+            "Produce topic=o* topic=*s topic=orders after after cut",
+        ] {
+            assert!(rule(text).fits(&call, &targets), "{text}");
+        }
+        let unset = Rule::from_json(&json!({"api": "Produce", "cut": true, "delay": false}));
+        assert_eq!(unset.map(|rule| rule.action), Ok(Action::Cut));
+    }
+
+    #[test]
+    fn errors_say_what_to_write() {
+        for (text, expected) in [
+            ("", "a rule begins with an API"),
+            ("topic=o cut", "a rule begins with an API"),
+            ("Prodce cut", "unknown API Prodce"),
+            ("Produce", "has no action"),
+            ("Produce cut hang", "more than one action"),
+            ("Produce topci=o cut", "unknown keyword topci"),
+            ("Produce topic cut", "topic needs a value"),
+            ("Produce cut=1", "cut takes no value"),
+            ("Produce delay=2", "invalid duration"),
+            ("Produce always times=2 cut", "mutually exclusive"),
+            ("Produce share=2 cut", "between 0 and 1"),
+            ("Produce error=NO_ERROR", "unknown error NO_ERROR"),
+            ("Produce error=REBALANCE_IN_PROGRESS", "Produce never returns REBALANCE_IN_PROGRESS: expected "),
+            ("Produce corrupt", "only to Fetch"),
+            ("Produce event=explode", "unknown event explode"),
+            ("Produce event='fence group=g'", "fence has no parameter group"),
+            ("Produce event=fence", "fence needs txn"),
+            ("Produce hold='a", "unterminated quote"),
+            ("Fetch group=g cut", "cannot select Fetch by group: filter by topic, partition or client"),
+            ("Fetch,Produce group=g cut", "cannot select Produce by group"),
+            ("Heartbeat topic=o cut", "cannot select Heartbeat by topic"),
+            ("FindCoordinator group=g txn=t cut", "by group and txn"),
+            ("*,Produce cut", "cannot be combined"),
+            ("Produce topic=a,b cut", "matches no request"),
+            ("Produce topic= cut", "matches no request"),
+            ("Produce topic=a topic=b cut", "topic twice"),
+            ("Produce topic=a* topic=b* cut", "topic twice"),
+            ("Produce topic=*a topic=b cut", "topic twice"),
+            ("Produce skip=1 skip=2 cut", "skip twice"),
+            ("Fetch client=broker-1-fetcher-0 cut", "requests between nodes"),
+            ("Produce partition=x cut", "matches no request"),
+            ("Produce partition=01 cut", "matches no request"),
+            ("Produce node=-1 cut", "matches no request"),
+            ("Produce user=User:alice cut", "omit the prefix User:"),
+            ("Produce client=klamm-lab cut", "the lab's own requests"),
+            ("Produce times=0 cut", "no effect with times=0"),
+            ("Produce for=0s cut", "no effect with for=0"),
+            ("Produce share=0 cut", "no effect with share=0"),
+            ("Produce delay=0s", "no effect with delay=0"),
+            ("Produce throttle=0s", "no effect with throttle=0"),
+            ("Produce hold=", "hold needs a name"),
+            ("Produce event='stop-node node=x'", "node=x is not a number"),
+            ("Produce event='stop-node node='", "node needs a value"),
+            ("Produce event='disk-full for=soon'", "invalid duration"),
+            ("Produce event='delete-records topic=o before=0'", "no effect with before=0"),
+            ("Produce event='compact topic=o*'", "do not support patterns"),
+            ("Produce event='compact topic=a topic=b'", "topic twice"),
+            ("Produce event='move-coordinator group=g txn=t'", "either group= or txn="),
+        ] {
+            let error = Rule::parse(text).map(|rule| rule.text).expect_err(text);
+            assert!(error.contains(expected), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn fields_of_a_wrong_type_are_refused_by_name() {
+        for (object, expected) in [
+            (json!({"api": ["Produce", 1], "cut": true}), "api: expected a string or a list"),
+            (json!({"api": [], "cut": true}), "api is empty"),
+            (json!({"api": "Produce", "topic": true, "cut": true}), "topic needs a value"),
+            (json!({"api": "Produce", "topic": null, "cut": true}), "topic: expected a string"),
+            (json!({"api": "Produce", "cut": "yes"}), "cut: invalid type"),
+            (json!({"api": "Produce", "cut": true, "afer": false}), "unknown field `afer`"),
+        ] {
+            let error = Rule::from_json(&object).map(|rule| rule.text).expect_err(expected);
+            assert!(error.contains(expected), "{error}");
+        }
+        let timed = Rule::from_json(&json!({"api": "*", "for": "1s", "cut": true, "after": false}));
+        assert_eq!(
+            timed.map(|rule| (rule.limit, rule.after)),
+            Ok((Limit::For(Duration::from_secs(1)), false))
+        );
+    }
+
+    proptest! {
+        #![proptest_config(klamm_base::testing::properties(512))]
+
+        #[test]
+        fn no_text_panics(text in "(Produce|Fetch|\\*|[a-z= \"'0-9ü]|topic=|error=|event=|delay=){0,12}") {
+            let _ = Rule::parse(&text);
+        }
+    }
+}

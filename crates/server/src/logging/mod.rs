@@ -1,0 +1,428 @@
+//! Log levels by logger, and their changes at run time (KIP-412, Kafka's `LoggingController`).
+//!
+//! A logger is a module of klamm (`klamm.net` for `klamm::net`, as Kafka's tools accept no colons), a target that
+//! `RUST_LOG` names, or `root`, the parent of all others. A logger without a level of its own inherits that of the
+//! longest name that its own name begins with. Levels set at run time are lost when the process ends.
+
+mod fields;
+mod subscriber;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::LevelFilter;
+
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_config::dynamic::ConfigOp;
+
+pub use fields::EscapedFields;
+pub use subscriber::install_subscriber;
+
+/// Levels without `RUST_LOG`: klamm's notable events, and warnings of libraries.
+const DEFAULT_FILTER: &str = "warn,klamm=info";
+
+/// Parent of all other loggers.
+const ROOT: &str = "root";
+
+/// Modules of klamm, each of which is a logger.
+const MODULES: [&str; 33] = [
+    "admin",
+    "api",
+    "backup",
+    "broker",
+    "cli",
+    "client",
+    "clock",
+    "config",
+    "console",
+    "coordinator",
+    "error",
+    "faults",
+    "http_client",
+    "import",
+    "lab",
+    "log",
+    "logging",
+    "metadata",
+    "metrics",
+    "net",
+    "process",
+    "protocol",
+    "quorum",
+    "quota",
+    "registry_server",
+    "remote",
+    "replication",
+    "security",
+    "share_partition",
+    "storage",
+    "telemetry",
+    "tools",
+    "types",
+];
+
+/// Loggers of renamed modules with their new names. Configurations and scripts that use the old names keep working.
+const MOVED: [(&str, &str); 5] = [
+    ("klamm::group", "klamm::coordinator::group"),
+    ("klamm::levels", "klamm::logging"),
+    ("klamm::shard", "klamm::coordinator::runtime"),
+    ("klamm::share", "klamm::share_partition"),
+    ("klamm::transaction", "klamm::coordinator::transaction"),
+];
+
+/// Replaces the old name of a renamed module in a target.
+fn current_target(target: &str) -> String {
+    let moved = MOVED.iter().find_map(|(old, new)| {
+        let inside = target.strip_prefix(old)?;
+        (inside.is_empty() || inside.starts_with("::")).then(|| format!("{new}{inside}"))
+    });
+    moved.unwrap_or_else(|| target.to_owned())
+}
+
+/// Log level with Kafka's names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Level {
+    Off,
+    /// Same as `Off`: klamm logs nothing at this level.
+    Fatal,
+    Error,
+    Warn,
+    Info,
+    Debug,
+    Trace,
+}
+
+impl Level {
+    /// Levels that can be set, in the order of Kafka's error message.
+    const SETTABLE: [Self; 6] = [Self::Debug, Self::Error, Self::Fatal, Self::Info, Self::Trace, Self::Warn];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Off => "OFF",
+            Self::Fatal => "FATAL",
+            Self::Error => "ERROR",
+            Self::Warn => "WARN",
+            Self::Info => "INFO",
+            Self::Debug => "DEBUG",
+            Self::Trace => "TRACE",
+        }
+    }
+
+    fn filter(self) -> LevelFilter {
+        match self {
+            Self::Off | Self::Fatal => LevelFilter::OFF,
+            Self::Error => LevelFilter::ERROR,
+            Self::Warn => LevelFilter::WARN,
+            Self::Info => LevelFilter::INFO,
+            Self::Debug => LevelFilter::DEBUG,
+            Self::Trace => LevelFilter::TRACE,
+        }
+    }
+
+    /// Parses a level as `RUST_LOG` spells it.
+    fn parse(text: &str) -> Option<Self> {
+        let filter: LevelFilter = text.parse().ok()?;
+        let all = [Self::Off, Self::Error, Self::Warn, Self::Info, Self::Debug, Self::Trace];
+        all.into_iter().find(|level| level.filter() == filter)
+    }
+}
+
+/// Configured levels.
+#[derive(Clone, Debug, Default)]
+struct Configured {
+    /// Levels of the loggers that do not inherit theirs.
+    levels: BTreeMap<String, Level>,
+    /// Directives of `RUST_LOG` for spans and their fields.
+    span_directives: Vec<String>,
+}
+
+impl Configured {
+    fn parse(directives: &str) -> Self {
+        let mut configured = Self::default();
+        for directive in directives.split(',').map(str::trim).filter(|directive| !directive.is_empty()) {
+            let (target, level) = directive.rsplit_once('=').unwrap_or((directive, "trace"));
+            if let Some(level) = Level::parse(directive) {
+                configured.levels.insert(ROOT.to_owned(), level);
+            } else if let Some(level) = Level::parse(level).filter(|_| !directive.contains('[')) {
+                configured.levels.insert(current_target(target), level);
+            } else {
+                configured.span_directives.push(directive.to_owned());
+            }
+        }
+        configured
+    }
+
+    /// Level of a logger: its own, or that of its closest parent.
+    fn level(&self, logger: &str) -> Level {
+        let own = self.levels.get(logger).copied();
+        let inherited = || {
+            let before = self.levels.iter().filter(|(name, _)| logger.starts_with(name.as_str()));
+            before.max_by_key(|(name, _)| name.len()).map(|(_, level)| *level)
+        };
+        own.or_else(inherited).or_else(|| self.levels.get(ROOT).copied()).unwrap_or(Level::Off)
+    }
+
+    /// Targets of all loggers, by the names that users know.
+    fn targets(&self) -> BTreeMap<String, String> {
+        let modules = MODULES.iter().map(|module| format!("klamm::{module}"));
+        let mut names: BTreeSet<String> = modules.chain(self.levels.keys().cloned()).collect();
+        names.extend([ROOT.to_owned(), "klamm".to_owned()]);
+        let moved = MOVED.map(|(old, new)| (old.to_owned(), new.to_owned()));
+        let named = names.into_iter().map(|name| (name.clone(), name)).chain(moved);
+        named.map(|(name, target)| (name.replace("::", "."), target)).collect()
+    }
+
+    /// Directives for the filter of the subscriber.
+    fn directives(&self) -> String {
+        let mut directives = vec![self.level(ROOT).filter().to_string()];
+        directives.extend(self.span_directives.iter().cloned());
+        let own = self.levels.iter().filter(|(name, _)| *name != ROOT);
+        directives.extend(own.map(|(name, level)| format!("{name}={}", level.filter())));
+        directives.join(",")
+    }
+}
+
+/// Replaces the filter of the subscriber.
+type Apply = Box<dyn Fn(EnvFilter) + Send + Sync>;
+
+/// Log levels of this process. Clones share them.
+#[derive(Clone, Default)]
+pub struct LogLevels {
+    configured: Arc<Mutex<Configured>>,
+    /// `None` if klamm installed no subscriber: then changes are stored, but have no effect.
+    apply: Option<Arc<Apply>>,
+}
+
+impl fmt::Debug for LogLevels {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("LogLevels").field("configured", &*self.configured.lock()).finish_non_exhaustive()
+    }
+}
+
+impl LogLevels {
+    /// Creates the levels from `RUST_LOG`, or the default ones if it is missing or invalid.
+    pub fn from_environment(rust_log: Option<&str>) -> Self {
+        let valid = rust_log.filter(|text| !text.trim().is_empty() && EnvFilter::try_new(text).is_ok());
+        let configured = Configured::parse(valid.unwrap_or(DEFAULT_FILTER));
+        Self { configured: Arc::new(Mutex::new(configured)), apply: None }
+    }
+
+    /// Filter with these levels.
+    pub fn filter(&self) -> EnvFilter {
+        EnvFilter::new(self.configured.lock().directives())
+    }
+
+    /// Sets the function that passes changes to the subscriber.
+    #[must_use]
+    pub fn with_subscriber(self, apply: impl Fn(EnvFilter) + Send + Sync + 'static) -> Self {
+        Self { apply: Some(Arc::new(Box::new(apply))), ..self }
+    }
+
+    #[doc(hidden)]
+    #[deprecated = "internal to klamm: see \"Rust API\" in CHANGELOG.md"]
+    #[must_use]
+    pub fn followed_by(self, apply: impl Fn(EnvFilter) + Send + Sync + 'static) -> Self {
+        self.with_subscriber(apply)
+    }
+
+    /// All loggers with the names of their levels.
+    pub fn loggers(&self) -> BTreeMap<String, &'static str> {
+        let configured = self.configured.lock();
+        let targets = configured.targets().into_iter();
+        targets.map(|(name, target)| (name, configured.level(&target).name())).collect()
+    }
+
+    /// Changes all the given levels or, on an error, none. With `validate_only` nothing changes in any case.
+    ///
+    /// # Errors
+    /// INVALID_CONFIG for an unknown logger or level; INVALID_REQUEST for removing the level of `root`, and for
+    /// operations on lists.
+    pub fn alter(&self, changes: &[(String, ConfigOp)], validate_only: bool) -> Result<(), ApiError> {
+        let mut configured = self.configured.lock();
+        let targets = configured.targets();
+        let mut new = configured.clone();
+        for (logger, op) in changes {
+            let target = targets.get(logger);
+            let own = target.unwrap_or(logger);
+            match op {
+                ConfigOp::Set(_) | ConfigOp::Delete if target.is_none() => {
+                    return Err(ApiError::with(
+                        ErrorCode::InvalidConfig,
+                        format!("Logger {logger} does not exist!"),
+                    ));
+                }
+                ConfigOp::Set(text) => new.levels.insert(own.clone(), settable(logger, text)?),
+                ConfigOp::Delete if logger == ROOT => {
+                    let why = "Removing the log level of the root logger is not allowed";
+                    return Err(ApiError::with(ErrorCode::InvalidRequest, why));
+                }
+                ConfigOp::Delete => new.levels.remove(own),
+                ConfigOp::Append(_) => return Err(list_operation("APPEND")),
+                ConfigOp::Subtract(_) => return Err(list_operation("SUBTRACT")),
+            };
+        }
+        if !validate_only {
+            *configured = new;
+            if let Some(apply) = &self.apply {
+                apply(EnvFilter::new(configured.directives()));
+            }
+            klamm_base::warn!(?changes, "changed log levels");
+        }
+        Ok(())
+    }
+}
+
+fn settable(logger: &str, text: &str) -> Result<Level, ApiError> {
+    Level::SETTABLE.into_iter().find(|level| level.name() == text).ok_or_else(|| {
+        let valid = Level::SETTABLE.map(Level::name).join(", ");
+        let why = format!(
+            "Cannot set the log level of {logger} to {text} as it is not a supported log level. \
+             Valid log levels are {valid}"
+        );
+        ApiError::with(ErrorCode::InvalidConfig, why)
+    })
+}
+
+fn list_operation(operation: &str) -> ApiError {
+    let why = format!("{operation} operation is not allowed for the BROKER_LOGGER resource");
+    ApiError::with(ErrorCode::InvalidRequest, why)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn set(logger: &str, level: &str) -> (String, ConfigOp) {
+        (logger.to_owned(), ConfigOp::Set(level.to_owned()))
+    }
+
+    #[test]
+    fn all_modules_are_loggers() {
+        let declared = |source: &'static str| {
+            let lines = source.lines().zip(source.lines().skip(1));
+            let product = lines.filter(|(before, _)| !before.starts_with("#[cfg("));
+            product.filter_map(|(_, line)| {
+                line.trim_start_matches("pub ").strip_prefix("mod ")?.strip_suffix(';')
+            })
+        };
+        let mut modules: BTreeSet<String> =
+            [include_str!("../lib.rs"), include_str!("../../../base/src/lib.rs")]
+                .into_iter()
+                .flat_map(declared)
+                .map(str::to_owned)
+                .collect();
+        let crates = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/..")).expect("the crates");
+        modules.extend(crates.flatten().map(|entry| entry.file_name().to_string_lossy().replace('-', "_")));
+        // Modules of `klamm-broker` and of the root package.
+        modules.extend(["admin", "cli"].map(str::to_owned));
+        // These log nothing, or under another name.
+        modules.retain(|module| {
+            ![
+                "activity",
+                "allocator",
+                "assignor",
+                "balance",
+                "base",
+                "command",
+                "components",
+                "container",
+                "exporter",
+                "meta_properties",
+                "node",
+                "platform",
+                "records",
+                "registry",
+                "registry_client",
+                "schema",
+                "schema_avro",
+                "schema_json",
+                "schema_protobuf",
+                "seed",
+                "server",
+                "sim",
+                "sql",
+                "text",
+            ]
+            .contains(&module.as_str())
+        });
+        assert_eq!(BTreeSet::from(MODULES.map(str::to_owned)), modules);
+    }
+
+    #[test]
+    fn loggers_inherit_from_their_closest_parent() {
+        let levels =
+            LogLevels::from_environment(Some("klamm::net=debug,warn,hyper,klamm[request{key=0}]=trace"));
+        let loggers = levels.loggers();
+        let expected = [
+            ("root", "WARN"),
+            ("klamm", "WARN"),
+            ("klamm.log", "WARN"),
+            ("klamm.net", "DEBUG"),
+            ("hyper", "TRACE"),
+        ];
+        for (logger, level) in expected {
+            assert_eq!(loggers[logger], level, "{logger}");
+        }
+        assert_eq!(
+            levels.configured.lock().directives(),
+            "warn,klamm[request{key=0}]=trace,hyper=trace,klamm::net=debug"
+        );
+        for text in ["", "=,=", "klamm=loud"] {
+            let default = LogLevels::from_environment(Some(text)).configured.lock().directives();
+            assert_eq!(default, "warn,klamm=info", "{text}");
+        }
+        assert_eq!(LogLevels::from_environment(Some("klamm=info")).loggers()["root"], "OFF");
+    }
+
+    #[test]
+    fn renamed_modules_keep_their_logger_names() {
+        let levels =
+            LogLevels::from_environment(Some("klamm=info,klamm::group::consumer=trace,klamm::group=debug"));
+        assert_eq!(
+            levels.configured.lock().directives(),
+            "off,klamm=info,klamm::coordinator::group=debug,klamm::coordinator::group::consumer=trace"
+        );
+        assert_eq!(levels.loggers()["klamm.group"], "DEBUG");
+        levels.alter(&[set("klamm.transaction", "WARN")], false).unwrap_or_else(|e| panic!("{e}"));
+        assert!(levels.configured.lock().directives().contains("klamm::coordinator::transaction=warn"));
+        levels.alter(&[set("klamm.coordinator", "TRACE")], false).unwrap_or_else(|e| panic!("{e}"));
+        let loggers = levels.loggers();
+        assert_eq!((loggers["klamm.shard"], loggers["klamm.transaction"]), ("TRACE", "WARN"));
+        assert_eq!(loggers["klamm.share"], "INFO");
+    }
+
+    #[test]
+    fn the_subscriber_gets_all_changes_or_none() {
+        let filters = Arc::new(Mutex::new(Vec::new()));
+        let sender = Arc::clone(&filters);
+        let levels = LogLevels::from_environment(None)
+            .with_subscriber(move |filter| sender.lock().push(filter.to_string()));
+        levels
+            .alter(&[set("klamm.net", "TRACE"), set("root", "FATAL")], false)
+            .unwrap_or_else(|e| panic!("{e}"));
+        assert_eq!((levels.loggers()["klamm.net"], levels.loggers()["root"]), ("TRACE", "FATAL"));
+        assert_eq!(filters.lock().len(), 1);
+        assert!(filters.lock()[0].contains("klamm::net=trace"), "{filters:?}");
+
+        let refused = [
+            (vec![set("klamm.log", "DEBUG"), set("nobody", "DEBUG")], ErrorCode::InvalidConfig),
+            (vec![set("klamm.log", "debug")], ErrorCode::InvalidConfig),
+            (vec![(ROOT.to_owned(), ConfigOp::Delete)], ErrorCode::InvalidRequest),
+            (vec![("klamm".to_owned(), ConfigOp::Append("INFO".to_owned()))], ErrorCode::InvalidRequest),
+            (vec![("klamm".to_owned(), ConfigOp::Subtract("INFO".to_owned()))], ErrorCode::InvalidRequest),
+        ];
+        for (changes, code) in refused {
+            assert_eq!(levels.alter(&changes, false).map_err(|error| error.code), Err(code));
+        }
+        assert_eq!(levels.loggers()["klamm.log"], "INFO");
+        levels.alter(&[set("klamm", "DEBUG")], true).unwrap_or_else(|e| panic!("{e}"));
+        assert_eq!((levels.loggers()["klamm"], filters.lock().len()), ("INFO", 1), "nothing was changed");
+
+        let unset = ("klamm.net".to_owned(), ConfigOp::Delete);
+        levels.alter(&[unset], false).unwrap_or_else(|e| panic!("{e}"));
+        assert_eq!(levels.loggers()["klamm.net"], "INFO");
+    }
+}

@@ -1,0 +1,486 @@
+//! Admission of connections, and the memory that their requests may hold.
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::IpAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+
+use crate::api::Connection;
+use crate::quota::Windows;
+use crate::quota::connections::{AddressRates, ConnectionRates, Rates};
+use klamm_base::clock::Clock;
+use klamm_config::BrokerConfig;
+
+/// Interval in which a waiting connection checks whether limits have changed.
+const LIMITS_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval of the log message about waiting connections.
+const LOG_INTERVAL_MS: i64 = 60_000;
+
+/// Limits on connections to one listener from one address, from the current configuration.
+#[derive(Clone, Copy, Debug)]
+pub struct ConnectionLimits {
+    /// `max.connections`: above it, new connections wait to be accepted.
+    connections_max: usize,
+    /// `max.connections` of this listener.
+    listener_connections_max: usize,
+    /// `max.connections.per.ip` or its override: above it, new connections from the address are closed.
+    connections_per_ip_max: usize,
+    /// `max.connection.creation.rate` of the broker and of this listener.
+    creation_rate: u32,
+    listener_creation_rate: u32,
+}
+
+impl ConnectionLimits {
+    /// Reads the limits for connections to `listener` from `address`.
+    pub fn of(config: &BrokerConfig, listener: &str, address: IpAddr) -> Self {
+        let count = |limit: i32| usize::try_from(limit).unwrap_or(0);
+        let rate = |limit: i32| u32::try_from(limit).unwrap_or(0);
+        let mut per_ip_max = config.max_connections_per_ip;
+        if !config.max_connections_per_ip_overrides.is_empty() {
+            let mut named = config.connection_limits_by_address().into_iter().rev();
+            // Overrides by host name are ignored: the name would have to be resolved for every connection.
+            let own = named.find(|(name, _)| name.parse() == Ok(address.to_canonical()));
+            per_ip_max = own.map_or(per_ip_max, |(_, limit)| limit);
+        }
+        let of_listener = config.listener_limits(listener);
+        Self {
+            connections_max: count(config.max_connections),
+            listener_connections_max: count(of_listener.connections_max),
+            connections_per_ip_max: count(per_ip_max),
+            creation_rate: rate(config.max_connection_creation_rate),
+            listener_creation_rate: rate(of_listener.creation_rate),
+        }
+    }
+}
+
+/// Counts the connections of a broker, or of a controller, over all its listeners (`ConnectionQuotas`).
+#[derive(Debug)]
+pub struct ConnectionQuota {
+    /// Inter-broker listener, if there are other listeners. When the limit is reached it still takes connections,
+    /// and one of another listener is closed.
+    protected: Option<String>,
+    /// Number of connections that there are descriptors for, whatever `max.connections` says.
+    connections_max: usize,
+    clock: Clock,
+    open: Mutex<OpenConnections>,
+    rates: Mutex<ConnectionRates>,
+    closed: Notify,
+}
+
+#[derive(Debug, Default)]
+struct OpenConnections {
+    by_address: HashMap<IpAddr, usize>,
+    by_listener: HashMap<String, usize>,
+    /// Connections in use, in the order in which they were admitted.
+    served: BTreeMap<u64, (Arc<Connection>, CancellationToken)>,
+    total: usize,
+    next: u64,
+    /// Time of the last log message about waiting connections, on the monotonic clock.
+    logged_ms: Option<i64>,
+}
+
+/// Decision about a new connection.
+#[derive(Debug)]
+pub enum Admission {
+    /// Serve it. It counts until this is dropped.
+    Admitted(AdmittedConnection),
+    /// Close it: its address has the maximum number of connections.
+    TooMany,
+    /// Close it after this many milliseconds: its address exceeds the connection creation rate.
+    TooFast(i32),
+}
+
+impl ConnectionQuota {
+    /// Creates an empty quota. `protected` is the inter-broker listener, if there are other listeners;
+    /// `connections_max` is the number of connections that the process has descriptors for.
+    pub fn new(
+        protected: Option<String>,
+        connections_max: usize,
+        windows: Windows,
+        clock: Clock,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            protected,
+            connections_max,
+            clock,
+            open: Mutex::default(),
+            rates: Mutex::new(ConnectionRates::new(windows)),
+            closed: Notify::new(),
+        })
+    }
+
+    /// Admits a connection as soon as the limits on the number and rate of connections allow it. `limits` is called
+    /// for each attempt, as the configuration may change.
+    pub async fn admit(
+        self: &Arc<Self>,
+        listener: &str,
+        address: IpAddr,
+        allowed: &AddressRates,
+        limits: impl Fn() -> ConnectionLimits,
+    ) -> Admission {
+        let address = address.to_canonical();
+        let is_protected = self.protected.as_deref() == Some(listener);
+        let now_ms = self.clock.steady_ms();
+        let ConnectionLimits { creation_rate, listener_creation_rate, .. } = limits();
+        let broker = (!is_protected).then_some(creation_rate);
+        let rates = Rates { broker, listener: listener_creation_rate };
+        let throttle_ms = self.rates.lock().record_connection(listener, rates, now_ms);
+        if throttle_ms > 0 {
+            self.clock.sleep_until(now_ms.saturating_add(throttle_ms.into())).await;
+        }
+        let limits = self.room(listener, is_protected, limits).await;
+        let now_ms = self.clock.steady_ms();
+        let throttle_ms = self.rates.lock().record_address(address, allowed, (listener, rates), now_ms);
+        if throttle_ms > 0 {
+            return Admission::TooFast(throttle_ms);
+        }
+        let mut open = self.open.lock();
+        let from_here = open.by_address.get(&address).copied().unwrap_or(0);
+        if from_here >= limits.connections_per_ip_max {
+            return Admission::TooMany;
+        }
+        open.by_address.insert(address, from_here + 1);
+        *open.by_listener.entry(listener.to_owned()).or_default() += 1;
+        open.total += 1;
+        let id = open.next;
+        open.next += 1;
+        let admitted =
+            AdmittedConnection { quota: Arc::clone(self), address, listener: listener.to_owned(), id };
+        Admission::Admitted(admitted)
+    }
+
+    /// Waits until there is room for one more connection.
+    async fn room(
+        &self,
+        listener: &str,
+        is_protected: bool,
+        limits: impl Fn() -> ConnectionLimits,
+    ) -> ConnectionLimits {
+        loop {
+            let mut closed = pin!(self.closed.notified());
+            // Registered before the check, so that no close is missed.
+            closed.as_mut().enable();
+            let limits = limits();
+            {
+                let mut open = self.open.lock();
+                let here = open.by_listener.get(listener).copied().unwrap_or(0);
+                let connections_max = limits.connections_max.min(self.connections_max);
+                let has_room = is_protected || open.total < connections_max;
+                if here < limits.listener_connections_max && has_room {
+                    return limits;
+                }
+                let now_ms = self.clock.steady_ms();
+                if open.logged_ms.is_none_or(|logged_ms| now_ms >= logged_ms + LOG_INTERVAL_MS) {
+                    open.logged_ms = Some(now_ms);
+                    let limit = match open.total {
+                        total if total < connections_max => "max.connections of the listener",
+                        _ if connections_max < self.connections_max => "max.connections",
+                        _ => "open files: raise ulimit -n or LimitNOFILE",
+                    };
+                    klamm_base::warn!(
+                        listener,
+                        connections = open.total,
+                        limit,
+                        "connection limit reached, new connections wait"
+                    );
+                }
+            }
+            // The timeout covers limits that were raised.
+            let _ = tokio::time::timeout(LIMITS_INTERVAL, closed).await;
+        }
+    }
+
+    /// Closes connections while there are more than `connections_max`: the longest idle ones, and none of the
+    /// inter-broker listener.
+    pub fn close_excess(&self, connections_max: usize) {
+        let open = self.open.lock();
+        let excess = open.total.saturating_sub(connections_max.min(self.connections_max));
+        if excess == 0 {
+            return;
+        }
+        let others = open.served.values().filter(|(connection, closing)| {
+            self.protected.as_ref() != Some(&connection.listener.name) && !closing.is_cancelled()
+        });
+        let mut others: Vec<_> = others.collect();
+        // Connections that are already closing are not counted.
+        let closing = open.served.values().filter(|(_, closing)| closing.is_cancelled()).count();
+        others.sort_by_key(|(connection, _)| connection.active_ms());
+        for (connection, closing) in others.into_iter().take(excess.saturating_sub(closing)) {
+            klamm_base::info!(peer = %connection.peer, "connection closed, limit lowered");
+            closing.cancel();
+        }
+    }
+}
+
+/// Counted connection. Dropping it makes room for another one.
+#[derive(Debug)]
+pub struct AdmittedConnection {
+    quota: Arc<ConnectionQuota>,
+    address: IpAddr,
+    listener: String,
+    id: u64,
+}
+
+impl AdmittedConnection {
+    /// Marks the connection as served. `closing` closes it.
+    pub(crate) fn served(&self, connection: Arc<Connection>, closing: CancellationToken) {
+        self.quota.open.lock().served.insert(self.id, (connection, closing));
+    }
+}
+
+impl Drop for AdmittedConnection {
+    fn drop(&mut self) {
+        let mut open = self.quota.open.lock();
+        open.total -= 1;
+        open.served.remove(&self.id);
+        if let Some(count) = open.by_listener.get_mut(&self.listener) {
+            *count -= 1;
+        }
+        if let Some(count) = open.by_address.get_mut(&self.address) {
+            *count -= 1;
+            if *count == 0 {
+                open.by_address.remove(&self.address);
+            }
+        }
+        drop(open);
+        self.quota.closed.notify_waiters();
+    }
+}
+
+/// Memory for requests from reading to responding: `queued.max.request.bytes`. As in Kafka (`SimpleMemoryPool`, not
+/// strict), a request is admitted while any memory is left, so that one larger than the whole limit can be served.
+#[derive(Clone, Debug)]
+pub struct RequestMemory(Option<Arc<Pool>>);
+
+#[derive(Debug)]
+struct Pool {
+    available_bytes: Mutex<i64>,
+    freed: Notify,
+}
+
+impl RequestMemory {
+    /// Creates a pool of `bytes_max`; unlimited if that is not positive.
+    pub fn new(bytes_max: i64) -> Self {
+        let pool = || Arc::new(Pool { available_bytes: Mutex::new(bytes_max), freed: Notify::new() });
+        Self((bytes_max > 0).then(pool))
+    }
+
+    /// Takes `bytes`, if any memory is left.
+    pub(crate) fn try_take(&self, bytes: usize) -> Option<TakenMemory> {
+        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
+        let Some(pool) = &self.0 else { return Some(TakenMemory { pool: None, bytes }) };
+        let mut available = pool.available_bytes.lock();
+        if *available <= 0 {
+            return None;
+        }
+        *available -= bytes;
+        if *available > 0 {
+            // Another request may be waiting.
+            pool.freed.notify_one();
+        }
+        Some(TakenMemory { pool: Some(Arc::clone(pool)), bytes })
+    }
+
+    /// Waits until memory is left, and takes `bytes` of it.
+    pub async fn take(&self, bytes: usize) -> TakenMemory {
+        loop {
+            let freed = self.0.as_ref().map(|pool| pool.freed.notified());
+            if let Some(taken) = self.try_take(bytes) {
+                return taken;
+            }
+            if let Some(freed) = freed {
+                freed.await;
+            }
+        }
+    }
+}
+
+/// Memory of one request, returned on drop.
+#[derive(Debug)]
+pub struct TakenMemory {
+    pool: Option<Arc<Pool>>,
+    bytes: i64,
+}
+
+impl Drop for TakenMemory {
+    fn drop(&mut self) {
+        if let Some(pool) = &self.pool {
+            *pool.available_bytes.lock() += self.bytes;
+            pool.freed.notify_one();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "a test")]
+
+    use std::pin::pin;
+    use std::task::{Context, Poll, Waker};
+
+    use super::*;
+
+    fn poll<F: Future>(future: std::pin::Pin<&mut F>) -> Poll<F::Output> {
+        future.poll(&mut Context::from_waker(Waker::noop()))
+    }
+
+    fn quota(protected: Option<&str>, clock: &Clock) -> Arc<ConnectionQuota> {
+        with_descriptors(usize::MAX, protected, clock)
+    }
+
+    fn with_descriptors(count: usize, protected: Option<&str>, clock: &Clock) -> Arc<ConnectionQuota> {
+        let windows = Windows { count: 11, length_ms: 1_000 };
+        ConnectionQuota::new(protected.map(str::to_owned), count, windows, clock.clone())
+    }
+
+    fn limits(connections_max: usize, connections_per_ip_max: usize) -> ConnectionLimits {
+        ConnectionLimits {
+            connections_max,
+            listener_connections_max: usize::MAX,
+            connections_per_ip_max,
+            creation_rate: u32::MAX,
+            listener_creation_rate: u32::MAX,
+        }
+    }
+
+    async fn admit(
+        quota: &Arc<ConnectionQuota>,
+        (listener, address): (&str, &str),
+        limits: ConnectionLimits,
+    ) -> Option<AdmittedConnection> {
+        let address = address.parse().unwrap();
+        match quota.admit(listener, address, &AddressRates::default(), || limits).await {
+            Admission::Admitted(admitted) => Some(admitted),
+            Admission::TooMany | Admission::TooFast(_) => None,
+        }
+    }
+
+    #[tokio::test]
+    async fn refuses_only_the_address_over_its_limit() {
+        let quota = quota(None, &Clock::virtual_at(0));
+        let (one, two) = (("L", "10.0.0.1"), ("L", "10.0.0.2"));
+        let first = admit(&quota, one, limits(10, 2)).await.unwrap();
+        let _second = admit(&quota, one, limits(10, 2)).await.unwrap();
+        assert!(admit(&quota, one, limits(10, 2)).await.is_none());
+        assert!(admit(&quota, two, limits(10, 2)).await.is_some());
+        drop(first);
+        assert!(admit(&quota, one, limits(10, 2)).await.is_some());
+    }
+
+    #[test]
+    fn overrides_and_listener_limits_take_precedence() {
+        let keys = [
+            ("max.connections", "5"),
+            ("max.connections.per.ip", "0"),
+            ("max.connections.per.ip.overrides", "10.0.0.1:1,[::1]:2,host:3"),
+            ("listener.name.inside.max.connections", "7"),
+            ("listener.name.inside.max.connection.creation.rate", "9"),
+        ];
+        let keys = keys.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let config = BrokerConfig::from_static(keys).unwrap();
+        for (address, limit) in [("10.0.0.1", 1), ("10.0.0.2", 0), ("::1", 2), ("::ffff:10.0.0.1", 1)] {
+            let limits = ConnectionLimits::of(&config, "OUTSIDE", address.parse().unwrap());
+            assert_eq!(limits.connections_per_ip_max, limit, "{address}");
+            assert_eq!((limits.connections_max, limits.listener_connections_max), (5, 5));
+        }
+        let inside = ConnectionLimits::of(&config, "INSIDE", "::1".parse().unwrap());
+        assert_eq!((inside.connections_max, inside.listener_connections_max), (5, 7));
+        assert_eq!(inside.listener_creation_rate, 9);
+    }
+
+    #[tokio::test]
+    async fn above_the_limit_a_connection_waits_for_another_to_close() {
+        let clock = Clock::virtual_at(0);
+        let here = ("L", "10.0.0.1");
+        // The limit is that of the configuration or of the descriptors.
+        for (quota, limits) in
+            [(quota(None, &clock), limits(1, 10)), (with_descriptors(1, None, &clock), limits(9, 10))]
+        {
+            let first = admit(&quota, here, limits).await.unwrap();
+            let mut second = pin!(admit(&quota, here, limits));
+            assert!(poll(second.as_mut()).is_pending());
+            drop(first);
+            assert!(poll(second.as_mut()).is_ready());
+        }
+    }
+
+    #[tokio::test]
+    async fn the_inter_broker_listener_closes_the_longest_idle_client() {
+        let quota = quota(Some("BETWEEN"), &Clock::virtual_at(0));
+        let of_listener = |name: &str, active_ms| {
+            let listener = crate::api::Listener {
+                name: name.to_owned(),
+                kind: klamm_config::listener::ListenerKind::Broker,
+                advertised: None,
+                container_network: Arc::default(),
+                security: Arc::new(crate::node::security::listener::ListenerSecurity::open()),
+            };
+            let here = "127.0.0.1:1".parse().unwrap();
+            let connection = Connection::new(Arc::new(listener), here, here);
+            connection.touch(active_ms);
+            Arc::new(connection)
+        };
+        let mut open = Vec::new();
+        for (name, active_ms) in [("BETWEEN", 1), ("OUTSIDE", 9), ("OUTSIDE", 5), ("BETWEEN", 2)] {
+            let admitted = admit(&quota, (name, "10.0.0.1"), limits(3, 10)).await.unwrap();
+            let closing = CancellationToken::new();
+            admitted.served(of_listener(name, active_ms), closing.clone());
+            open.push((admitted, closing));
+        }
+        let cancelled = |open: &[(AdmittedConnection, CancellationToken)]| {
+            open.iter().map(|(_, closing)| closing.is_cancelled()).collect::<Vec<_>>()
+        };
+        quota.close_excess(4);
+        assert_eq!(cancelled(&open), [false; 4]);
+        quota.close_excess(3);
+        quota.close_excess(3);
+        assert_eq!(cancelled(&open), [false, false, true, false]);
+        let mut other = pin!(admit(&quota, ("OUTSIDE", "10.0.0.1"), limits(3, 10)));
+        assert!(poll(other.as_mut()).is_pending());
+    }
+
+    #[tokio::test]
+    async fn connections_over_the_rate_limit_wait_or_are_closed() {
+        let clock = Clock::virtual_at(0);
+        let quota = quota(None, &clock);
+        let slow = ConnectionLimits { creation_rate: 1, ..limits(100, 100) };
+        let mut open = Vec::new();
+        for _ in 0..10 {
+            open.push(admit(&quota, ("L", "10.0.0.1"), slow).await.unwrap());
+        }
+        let mut waits = pin!(admit(&quota, ("L", "10.0.0.1"), slow));
+        assert!(poll(waits.as_mut()).is_pending());
+        clock.advance(1_000);
+        assert!(waits.await.is_some());
+        let allowed = AddressRates { default: Some(1), ..AddressRates::default() };
+        let address = "10.0.0.2".parse().unwrap();
+        let mut throttled = 0;
+        for _ in 0..12 {
+            let admission = quota.admit("L", address, &allowed, || limits(100, 100)).await;
+            throttled += usize::from(matches!(admission, Admission::TooFast(1_000)));
+        }
+        assert_eq!(throttled, 2);
+    }
+
+    #[tokio::test]
+    async fn requests_wait_while_no_memory_is_left() {
+        let memory = RequestMemory::new(100);
+        let large = memory.take(5_000).await;
+        let mut next = pin!(memory.take(1));
+        assert!(poll(next.as_mut()).is_pending());
+        drop(large);
+        assert!(poll(next.as_mut()).is_ready());
+    }
+
+    #[tokio::test]
+    async fn without_a_limit_requests_do_not_wait() {
+        let memory = RequestMemory::new(-1);
+        let _one = memory.take(usize::MAX).await;
+        let _two = memory.take(usize::MAX).await;
+    }
+}

@@ -1,0 +1,143 @@
+//! Accept loop, and the handling of each new connection.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::admission::{Admission, ConnectionLimits, ConnectionQuota, RequestMemory};
+use super::connection;
+use super::sockets::Sockets;
+use super::tls::ListenerTls;
+use crate::api::{Connection, Listener};
+use crate::node::BrokerHandles;
+use crate::node::cluster::broker_checks;
+use crate::node::failure_log::FailureKind;
+use klamm_activity::explain::connection::{too_fast, too_many};
+use klamm_activity::refusals::Refused;
+use klamm_base::metrics::OpenConnection;
+use klamm_config::listener::ListenerKind;
+
+/// Options that all listeners of a broker share.
+#[derive(Clone)]
+pub struct NetOptions {
+    /// `socket.request.max.bytes`.
+    pub request_bytes_max: usize,
+    /// `connections.max.idle.ms`; unlimited if negative.
+    pub idle_ms_max: i64,
+    /// Time for requests in flight once the broker stops.
+    pub drain: Duration,
+    pub quota: Arc<ConnectionQuota>,
+    /// Permits for connections that are closed after a delay, as their address exceeds its rate. Without a permit
+    /// they are closed at once.
+    pub throttled: Arc<Semaphore>,
+    pub memory: RequestMemory,
+    /// Certificates; `None` for a listener without TLS.
+    pub tls: Option<Arc<ListenerTls>>,
+    /// Cancelled when the broker stops.
+    pub stopping: CancellationToken,
+    /// Tracks the tasks, so that the broker can wait for them.
+    pub tasks: TaskTracker,
+}
+
+/// Accepts connections until the broker stops.
+pub fn serve(sockets: Sockets, listener: Arc<Listener>, broker: Arc<BrokerHandles>, options: NetOptions) {
+    let tasks = options.tasks.clone();
+    tasks.spawn(async move {
+        let stopping = options.stopping.clone();
+        let accepting = accept_all(sockets, listener, broker, options);
+        stopping.run_until_cancelled(accepting).await;
+    });
+}
+
+async fn accept_all(
+    mut sockets: Sockets,
+    listener: Arc<Listener>,
+    broker: Arc<BrokerHandles>,
+    options: NetOptions,
+) {
+    let counts = broker.metrics.listener(&listener.name);
+    if listener.kind == ListenerKind::Broker {
+        broker.caught_up.wait().await;
+    }
+    loop {
+        let (stream, peer) = sockets.accept().await;
+        let open = counts.opened();
+        accept(stream, peer, open, &listener, &broker, &options).await;
+    }
+}
+
+async fn accept(
+    stream: TcpStream,
+    peer: SocketAddr,
+    open: OpenConnection,
+    listener: &Arc<Listener>,
+    broker: &Arc<BrokerHandles>,
+    options: &NetOptions,
+) {
+    let limits = || ConnectionLimits::of(&broker.metadata.broker_config(), &listener.name, peer.ip());
+    let addresses = broker.quotas.addresses();
+    let refuse = |explanation| {
+        let refused = Refused { host: &peer.ip().to_canonical().to_string(), ..Refused::default() };
+        broker.note_refusal(&refused, &explanation);
+    };
+    let admitted = match options.quota.admit(&listener.name, peer.ip(), &addresses, limits).await {
+        Admission::Admitted(admitted) => admitted,
+        Admission::TooMany => {
+            refuse(too_many(&listener.name));
+            let now_ms = broker.clock.steady_ms();
+            if let Some(more) = broker.logins.failures.count(FailureKind::ConnectionLimit, peer.ip(), now_ms)
+            {
+                klamm_base::info!(listener = %listener.name, %peer, more, "too many connections from this address");
+            }
+            return;
+        }
+        Admission::TooFast(throttle_ms) => {
+            refuse(too_fast(throttle_ms));
+            klamm_base::debug!(listener = %listener.name, %peer, "connection creation rate of this address exceeded");
+            close_later(stream, throttle_ms, broker, options);
+            return;
+        }
+    };
+    let local = match stream.set_nodelay(true).and_then(|()| stream.local_addr()) {
+        Ok(local) => local,
+        Err(error) => {
+            klamm_base::debug!(%peer, %error, "cannot set up connection");
+            return;
+        }
+    };
+    let connection = Arc::new(Connection::new(Arc::clone(listener), local, peer));
+    let options = NetOptions { stopping: options.stopping.child_token(), ..options.clone() };
+    admitted.served(Arc::clone(&connection), options.stopping.clone());
+    let connections_max = broker.metadata.broker_config().max_connections;
+    options.quota.close_excess(usize::try_from(connections_max).unwrap_or(0));
+    let tasks = options.tasks.clone();
+    let broker = Arc::clone(broker);
+    tasks.spawn(async move {
+        // Created here, as a future that is moved into another one takes its memory twice.
+        connection::serve(stream, Arc::clone(&connection), Arc::clone(&broker), options).await;
+        drop(open);
+        drop(admitted);
+        if !broker.stopping.is_cancelled()
+            && let Some((id, epoch)) = connection.heartbeat_broker()
+        {
+            broker_checks::closed(&broker, id, epoch).await;
+        }
+    });
+}
+
+/// Closes a connection after its throttle time: its client would otherwise reconnect at once.
+fn close_later(stream: TcpStream, throttle_ms: i32, broker: &Arc<BrokerHandles>, options: &NetOptions) {
+    let Ok(turn) = Arc::clone(&options.throttled).try_acquire_owned() else { return };
+    let clock = broker.clock.clone();
+    let until_ms = clock.steady_ms().saturating_add(throttle_ms.into());
+    let stopping = options.stopping.clone();
+    options.tasks.spawn(async move {
+        stopping.run_until_cancelled(clock.sleep_until(until_ms)).await;
+        drop((stream, turn));
+    });
+}

@@ -1,0 +1,15 @@
+//! Network layer for Kafka clients: listeners, connections and framing.
+//!
+//! A listener accepts on its [`sockets`]. [`admission`] limits the connections and the memory of unanswered
+//! requests. Each connection is one task ([`connection`]) that reads frames ([`codec`]), starts requests, and
+//! writes the responses in the order of the requests. Before, [`tls`] and [`login`] establish who the client is.
+
+pub mod admission;
+mod codec;
+mod connection;
+pub mod listener;
+pub mod local;
+pub mod login;
+mod outbox;
+pub mod sockets;
+pub mod tls;

@@ -1,0 +1,96 @@
+//! A node's recent activity, for the console: the state behind [`klamm_activity::Report`].
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+
+use parking_lot::Mutex;
+
+use super::BrokerHandles;
+use super::readiness::Progress;
+use klamm_activity::Client;
+use klamm_activity::addresses::Addresses;
+use klamm_activity::explain::Explanation;
+use klamm_activity::history::History;
+use klamm_activity::refusals::{Entry, Refusals, Refused};
+use klamm_base::types::TimestampMs;
+
+/// Open connection of a listener.
+pub(crate) trait OpenClient: Send + Sync {
+    /// `None` for a connection of the cluster itself, and for one that has not logged in or sent a request yet.
+    fn describe(&self, broker: &BrokerHandles) -> Option<Client>;
+}
+
+pub struct Activity {
+    pub(crate) started_ms: TimestampMs,
+    pub refusals: Mutex<Refusals>,
+    pub addresses: Mutex<Addresses>,
+    /// Stays empty unless the node samples.
+    pub history: Mutex<History>,
+    pub(super) progress: OnceLock<Weak<Progress>>,
+    connections: Mutex<HashMap<u64, Arc<dyn OpenClient>>>,
+    opened: AtomicU64,
+    /// Records in, bytes in and bytes out. Unlike the topic metrics they leave out what the console itself reads.
+    throughput: [AtomicU64; 3],
+}
+
+/// Lists a connection until it is dropped.
+pub(crate) struct Listed<'a>(&'a Activity, u64);
+
+impl Drop for Listed<'_> {
+    fn drop(&mut self) {
+        self.0.connections.lock().remove(&self.1);
+    }
+}
+
+impl Activity {
+    pub(crate) fn new(started_ms: TimestampMs) -> Self {
+        Self {
+            started_ms,
+            refusals: Mutex::default(),
+            addresses: Mutex::default(),
+            history: Mutex::default(),
+            progress: OnceLock::new(),
+            connections: Mutex::default(),
+            opened: AtomicU64::new(0),
+            throughput: Default::default(),
+        }
+    }
+
+    /// Sets the source of the node's readiness.
+    pub fn watch(&self, progress: &Arc<Progress>) {
+        let _ = self.progress.set(Arc::downgrade(progress));
+    }
+
+    pub(crate) fn list(&self, connection: Arc<dyn OpenClient>) -> Listed<'_> {
+        let number = self.opened.fetch_add(1, Ordering::Relaxed);
+        self.connections.lock().insert(number, connection);
+        Listed(self, number)
+    }
+
+    pub(crate) fn connections(&self) -> Vec<Arc<dyn OpenClient>> {
+        self.connections.lock().values().cloned().collect()
+    }
+
+    pub(crate) fn count_produced(&self, records: u64, bytes: usize) {
+        self.throughput[0].fetch_add(records, Ordering::Relaxed);
+        self.throughput[1].fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    pub(crate) fn count_consumed(&self, bytes: usize) {
+        self.throughput[2].fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    /// Records in, bytes in and bytes out since the start.
+    pub(crate) fn throughput(&self) -> [u64; 3] {
+        self.throughput.each_ref().map(|total| total.load(Ordering::Relaxed))
+    }
+}
+
+impl BrokerHandles {
+    /// Keeps a refusal for the console.
+    pub(crate) fn note_refusal(&self, refused: &Refused<'_>, explanation: &Explanation) {
+        let entry = Entry::new(refused, explanation, self.clock.now_ms());
+        self.activity.refusals.lock().add(entry);
+    }
+}

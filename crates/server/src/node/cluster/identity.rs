@@ -1,0 +1,132 @@
+//! Detects that this node is in a cluster of its own by mistake: it has restarted with an empty disk and without `--join` at
+//! the address of another cluster's voter, or with `--join` and the directory of an earlier run.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use parking_lot::Mutex;
+
+use super::discovery;
+use crate::node::BrokerHandles;
+
+/// Time for which a call of the other cluster counts. Its leader repeats it every second or so.
+const CALLED_MS: i64 = 10_000;
+/// Time after a start on an empty directory in which the cluster that misses this node has called it.
+const NEW_MS: i64 = 30_000;
+const ASK_EVERY_MS: i64 = 2_000;
+const NEVER: i64 = i64::MIN;
+
+pub(crate) struct Identity {
+    /// End of the conflict on the monotonic clock.
+    until_ms: AtomicI64,
+    conflict: Mutex<String>,
+    /// End of the time in which this node counts as new.
+    new_until_ms: AtomicI64,
+}
+
+impl Default for Identity {
+    fn default() -> Self {
+        Self {
+            until_ms: AtomicI64::new(NEVER),
+            conflict: Mutex::default(),
+            new_until_ms: AtomicI64::new(NEVER),
+        }
+    }
+}
+
+impl BrokerHandles {
+    pub fn note_start(&self, is_new: bool) {
+        if is_new {
+            self.identity.new_until_ms.store(self.clock.steady_ms() + NEW_MS, Ordering::Relaxed);
+        }
+    }
+
+    /// True if this node has just started empty, or has refused clients since.
+    fn is_new(&self) -> bool {
+        self.clock.steady_ms() < self.identity.new_until_ms.load(Ordering::Relaxed)
+    }
+
+    /// An established cluster with several nodes is no accident, and keeps serving.
+    fn is_single(&self) -> bool {
+        self.metadata.quorum().is_only_voter() && self.metadata.image().brokers.len() <= 1
+    }
+
+    /// Notes that a controller of another cluster, at the address `caller`, takes this node for one of its voters.
+    pub(crate) fn note_foreign_call(&self, cluster_id: Option<&str>, voter: i32, caller: Option<String>) {
+        let (cluster_id, caller) = (
+            cluster_id.unwrap_or_default().escape_debug(),
+            caller.as_deref().unwrap_or("HOST:PORT").escape_debug(),
+        );
+        // The id may not be this node's: the caller tries every bootstrap server for a voter that is down.
+        if voter >= 0 && (self.is_single() || self.is_new()) {
+            self.refuse_clients(&format!(
+                "the running cluster {cluster_id} expects one of its nodes at this address. To serve this node's data, use \
+                 another address, or stop that cluster, which may be empty. To rejoin it, keep this directory, and start with another, empty data directory and --join \
+                 {caller} --override node.id=ID, with the id that this node had"
+));
+        }
+    }
+
+    /// Notes that a controller has failed to log in. Anybody can claim that, and without the secret nothing can prove it. So it
+    /// counts only for a node that has just started empty, which would otherwise acknowledge records into the wrong cluster.
+    pub(crate) fn note_foreign_login(&self, caller: IpAddr) {
+        if self.is_new() && self.is_single() {
+            self.refuse_clients(&format!("a controller at {caller} with another node secret expects its node at this address. To rejoin that \
+                 cluster, start with a copy of its secrets directory, an empty data directory and --join. If that is no node of yours, \
+                 restart this one"));
+        }
+    }
+
+    /// Notes that the cluster from which this node was recovered still has a leader.
+    pub(crate) fn note_forked_leader(&self, leader: i32) {
+        if self.is_single() {
+            self.refuse_clients(&format!("`klamm recover` has separated it from a running cluster with node {leader} as its controller, which may be empty. \
+                 Keep this data directory. To serve it, stop the other nodes; new ones need --join in place of controller.quorum.voters"));
+        }
+    }
+
+    /// Compares cluster ids with the nodes that this one was told to join. If they answer only later, this node has served
+    /// clients, as after `klamm recover`, and keeps doing so.
+    pub(crate) async fn check_join(self: Arc<Self>, servers: Vec<(String, u16)>) {
+        let mut is_first = true;
+        while self.is_single() {
+            let found =
+                Box::pin(discovery::cluster_id(&servers, &self.metadata.broker_config(), &self.clock)).await;
+            if let Some((address, id)) = found {
+                if id == *self.cluster_id {
+                    break;
+                }
+                let cause = format!(
+                    "it is told to join the cluster {} at {address}. To serve this node's data, start it without --join and \
+                     controller.quorum.bootstrap.servers. To join that cluster, give it another, empty data directory",
+                    id.escape_debug()
+                );
+                if !is_first && self.identity_conflict().is_none() {
+                    klamm_base::error!(reason = cause, "this node stays a cluster of its own");
+                    break;
+                }
+                self.refuse_clients(&cause);
+            }
+            is_first = false;
+            self.clock.sleep_until(self.clock.steady_ms() + ASK_EVERY_MS).await;
+        }
+    }
+
+    fn refuse_clients(&self, cause: &str) {
+        let conflict = format!("this node is in the cluster {}, but {cause}", self.cluster_id);
+        if self.identity_conflict().is_none() {
+            klamm_base::error!(reason = conflict, "refusing clients");
+        }
+        self.note_start(self.is_new());
+        *self.identity.conflict.lock() = conflict;
+        self.identity.until_ms.store(self.clock.steady_ms() + CALLED_MS, Ordering::Release);
+    }
+
+    /// Why clients are refused, with the fix. They expect the other cluster, and find it at their next bootstrap server.
+    pub(crate) fn identity_conflict(&self) -> Option<String> {
+        let until_ms = self.identity.until_ms.load(Ordering::Acquire);
+        (until_ms != NEVER && self.clock.steady_ms() < until_ms)
+            .then(|| self.identity.conflict.lock().clone())
+    }
+}

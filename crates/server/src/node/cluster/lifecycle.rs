@@ -1,0 +1,241 @@
+//! Registration of this broker with the controller: made at startup, kept by heartbeats, and given up at
+//! shutdown.
+
+use std::sync::{Arc, Weak};
+
+use tokio_util::task::TaskTracker;
+
+use crate::node::BrokerHandles;
+use crate::node::StartError;
+use klamm_base::clock::Clock;
+use klamm_base::types::NodeId;
+use klamm_client::ControllerChannel;
+use klamm_metadata::controller::brokers::CORDONS;
+use klamm_metadata::image::Delta;
+use klamm_metadata::{Image, ImageListener, Metadata, OwnEpoch};
+use klamm_replication::directories::DIRECTORIES;
+use klamm_replication::lifecycle::{BrokerState, LifecycleSettings};
+use klamm_replication::registration::{BrokerLifecycle, BrokerRegistration, LifecycleOptions};
+
+/// Time that a starting broker waits until the controller knows the directories of its replicas.
+const REPLICA_DIRECTORIES_MS: i64 = 10_000;
+/// Time that a stopping broker waits until its leaderships are moved.
+const CONTROLLED_SHUTDOWN_MS: i64 = 30_000;
+/// Time that it waits for a controller that could move them, in addition to the heartbeat interval.
+const NO_CONTROLLER_MS: i64 = 1_000;
+
+/// Starts heartbeats. Registers first, unless this node's own controller has done so already.
+pub fn start(
+    handles: &Arc<BrokerHandles>,
+    channel: Arc<ControllerChannel>,
+    tasks: &TaskTracker,
+) -> Arc<BrokerLifecycle> {
+    let metadata = Arc::clone(&handles.metadata);
+    let config = metadata.broker_config();
+    let registration = metadata.registration();
+    let image = metadata.image();
+    let is_unfenced = image.brokers.get(&handles.node_id).is_some_and(|broker| !broker.fenced);
+    let options = LifecycleOptions {
+        channel,
+        clock: handles.clock.clone(),
+        settings: LifecycleSettings {
+            heartbeat_interval_ms: config.broker_heartbeat_interval_ms.into(),
+            initial_registration_timeout_ms: config.initial_broker_registration_timeout_ms.into(),
+        },
+        request_timeout_ms: config.broker_session_timeout_ms.into(),
+        joined: OwnEpoch::in_image(&image, handles.node_id, registration.incarnation_id)
+            .filter(|_| is_unfenced),
+        registration: BrokerRegistration {
+            broker_id: registration.broker_id,
+            cluster_id: registration.cluster_id.as_str().into(),
+            incarnation_id: registration.incarnation_id,
+            endpoints: registration.endpoints.clone(),
+            features: registration.features.clone(),
+            rack: registration.rack.clone(),
+            log_dirs: registration.log_dirs.clone(),
+            previous_broker_epoch: registration.previous_broker_epoch,
+        },
+        metadata_offset: Box::new(move || metadata.image().offset),
+    };
+    let (lifecycle, running) = BrokerLifecycle::new(options);
+    let stopping = handles.stopping.clone();
+    tasks.spawn(async move { stopping.run_until_cancelled(running).await });
+    tasks.spawn(Arc::clone(&handles.replicas).run_directories(Arc::clone(&handles.controller)));
+    let (stopping, fencing) = (handles.stopping.clone(), fence_while_store_fails(handles, &lifecycle));
+    tasks.spawn(async move { stopping.run_until_cancelled(fencing).await });
+    handles.metadata.listen(Arc::new(DirectoryRegistration {
+        node_id: handles.node_id,
+        lifecycle: Arc::downgrade(&lifecycle),
+    }));
+    let cordon = Arc::new(Cordon {
+        metadata: Arc::downgrade(&handles.metadata),
+        lifecycle: Arc::downgrade(&lifecycle),
+    });
+    handles.metadata.listen(Arc::clone(&cordon) as Arc<dyn ImageListener>);
+    cordon.update(&handles.metadata.image());
+    lifecycle
+}
+
+/// Reports `cordoned.log.dirs` to the controller whenever the broker's registration differs from it (KIP-1066).
+struct Cordon {
+    metadata: Weak<Metadata>,
+    lifecycle: Weak<BrokerLifecycle>,
+}
+
+impl Cordon {
+    fn update(&self, image: &Image) {
+        let (Some(metadata), Some(lifecycle)) = (self.metadata.upgrade(), self.lifecycle.upgrade()) else {
+            return;
+        };
+        let is_cordoned = metadata.broker_config().is_cordoned();
+        let own = image.brokers.get(&metadata.node_id());
+        let differs =
+            own.filter(|own| image.metadata_version() >= Some(CORDONS) && own.is_cordoned() != is_cordoned);
+        lifecycle
+            .report_cordoned(differs.map(|own| if is_cordoned { own.log_dirs.clone() } else { Vec::new() }));
+    }
+}
+
+impl ImageListener for Cordon {
+    fn on_image(&self, _: &Image, new: &Arc<Image>, _: &Delta) {
+        self.update(new);
+    }
+}
+
+/// Registers the broker again after an upgrade to the first `metadata.version` with directories: until then, the
+/// controller drops them from registrations (`BrokerRegistrationTracker`).
+struct DirectoryRegistration {
+    node_id: NodeId,
+    lifecycle: Weak<BrokerLifecycle>,
+}
+
+impl ImageListener for DirectoryRegistration {
+    fn on_image(&self, old: &Image, new: &Arc<Image>, _: &Delta) {
+        let has_directories = |image: &Image| image.metadata_version() >= Some(DIRECTORIES);
+        let lacks_own = || new.brokers.get(&self.node_id).is_some_and(|broker| broker.log_dirs.is_empty());
+        if !has_directories(old)
+            && has_directories(new)
+            && lacks_own()
+            && let Some(lifecycle) = self.lifecycle.upgrade()
+        {
+            lifecycle.register_again();
+        }
+    }
+}
+
+/// Keeps the broker fenced while its store cannot be written, so that other brokers take over its partitions at
+/// once. A broker without others stays unfenced and continues to serve reads.
+fn fence_while_store_fails(
+    handles: &BrokerHandles,
+    lifecycle: &Arc<BrokerLifecycle>,
+) -> impl Future<Output = ()> + Send + use<> {
+    let (mut health, metadata) = (handles.logs.store().health(), Arc::clone(&handles.metadata));
+    let lifecycle = Arc::clone(lifecycle);
+    async move {
+        loop {
+            let can_write = !health.borrow_and_update().has_failed();
+            lifecycle.set_can_write(can_write || !has_others(&metadata.image(), metadata.node_id()));
+            if health.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+/// Waits until the controller has unfenced this broker.
+///
+/// # Errors
+/// The controller rejected the registration, or did not accept it in time.
+pub async fn unfenced(handles: &BrokerHandles, lifecycle: &BrokerLifecycle) -> Result<(), StartError> {
+    if lifecycle.wait_for_state(BrokerState::Recovery).await == BrokerState::ShuttingDown {
+        return Err(not_taken_in(lifecycle));
+    }
+    // Broker listeners open now, so the stored TLS keys have to be applied.
+    handles.reload_certificates().await;
+    let _ = handles.caught_up.set(());
+    if handles.access.is_none() && handles.metadata.image().security.acls_with_ids().next().is_some() {
+        klamm_base::warn!("no authorizer, ACLs have no effect");
+    }
+    if handles.metadata.broker_config().controller_quorum_auto_join_enable {
+        handles.metadata.quorum().join();
+    }
+    // A replica can be elected leader only if the controller knows its directory, and the controller elects leaders
+    // when it unfences the broker.
+    let clock = &handles.clock;
+    tokio::select! {
+        () = handles.replicas.directories_reported() => {}
+        () = clock.sleep_until(clock.steady_ms() + REPLICA_DIRECTORIES_MS) => {
+            klamm_base::warn!("controller does not know all replica directories yet");
+        }
+    }
+    lifecycle.set_ready_to_unfence();
+    let serves = lifecycle.wait_for_state(BrokerState::Running).await == BrokerState::Running;
+    if serves { Ok(()) } else { Err(not_taken_in(lifecycle)) }
+}
+
+/// Waits until a node that joins is a voter: before that, the cluster does not survive the loss of another one.
+pub async fn voting(handles: &BrokerHandles) {
+    const TIMEOUT_MS: i64 = 10_000;
+    const POLL_MS: i64 = 5;
+    let (clock, deadline_ms) = (&handles.clock, handles.clock.steady_ms() + TIMEOUT_MS);
+    while handles.metadata.quorum().is_joining() {
+        if clock.steady_ms() >= deadline_ms {
+            return klamm_base::warn!(
+                "this node is not a voter yet: check that the active controller can reach it"
+            );
+        }
+        clock.sleep_until(clock.steady_ms() + POLL_MS).await;
+    }
+}
+
+fn not_taken_in(lifecycle: &BrokerLifecycle) -> StartError {
+    match lifecycle.unsupported() {
+        Some(features) => StartError::Unsupported(features.to_owned()),
+        None => StartError::Registration,
+    }
+}
+
+/// Moves the leaderships of this broker to other brokers, if there are any (controlled shutdown).
+pub async fn move_leaderships(handles: &BrokerHandles, lifecycle: &BrokerLifecycle) {
+    let config = handles.metadata.broker_config();
+    let is_gone = *lifecycle.state().borrow() == BrokerState::ShuttingDown;
+    if is_gone
+        || !config.controlled_shutdown_enable
+        || !has_others(&handles.metadata.image(), handles.node_id)
+    {
+        return;
+    }
+    let clock = &handles.clock;
+    // When all brokers stop together, none is left to take over.
+    let is_last = |image: &Image| !has_others(image, handles.node_id);
+    tokio::select! {
+        () = lifecycle.controlled_shutdown() => klamm_base::info!("transferred leadership to other brokers"),
+        is_last = handles.metadata.wait_until(clock, CONTROLLED_SHUTDOWN_MS, is_last) => {
+            if is_last {
+                klamm_base::info!("no other broker can take over");
+            } else {
+                klamm_base::warn!("leadership transfer timed out");
+            }
+        }
+        () = controller_lost(clock, lifecycle, config.broker_heartbeat_interval_ms.into()) => {
+            klamm_base::warn!("no controller available to transfer leadership");
+        }
+    }
+}
+
+fn has_others(image: &Image, node_id: NodeId) -> bool {
+    image.brokers.values().any(|broker| broker.id != node_id && broker.is_active())
+}
+
+/// Waits until no controller has responded for some time.
+async fn controller_lost(clock: &Clock, lifecycle: &BrokerLifecycle, interval_ms: i64) {
+    let patience_ms = interval_ms + NO_CONTROLLER_MS;
+    let began_ms = clock.steady_ms();
+    loop {
+        let since_ms = lifecycle.answered_ms().max(began_ms);
+        if clock.steady_ms() >= since_ms + patience_ms {
+            return;
+        }
+        clock.sleep_until(since_ms + patience_ms).await;
+    }
+}

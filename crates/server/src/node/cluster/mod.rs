@@ -1,0 +1,13 @@
+//! This node as a member of its cluster: discovery, registration, and requests to the controller and to other brokers.
+
+pub mod auto_create;
+pub(crate) mod broker_checks;
+pub(crate) mod client_principal;
+pub(crate) mod controllers;
+pub mod discovery;
+pub(crate) mod forwarding;
+pub(crate) mod identity;
+pub(crate) mod leaderless;
+pub mod lifecycle;
+pub(crate) mod peers;
+pub(crate) mod streams_topics;

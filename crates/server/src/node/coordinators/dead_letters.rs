@@ -1,0 +1,287 @@
+//! Dead-letter queues of share groups (KIP-1191): topics for records that members rejected, or that were delivered too
+//! often.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock, Weak};
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use klamm_base::{info, warn};
+
+use crate::node::BrokerHandles;
+use crate::node::cluster::auto_create;
+use crate::node::cluster::peers::Peers;
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_base::types::Offset;
+use klamm_client::partition::{produce_request, produced};
+use klamm_config::GroupConfig;
+use klamm_log::Partition;
+use klamm_metadata::command::NewTopic;
+use klamm_metadata::image::ConfigResource;
+use klamm_protocol::batch::{BatchBuilder, BatchView, RecordView};
+use klamm_share_partition::DeadLetterQueues;
+use klamm_share_partition::in_flight::DeadLetters;
+
+/// Number of attempts for each batch, and the pause after the first one, which doubles (`ShareGroupDLQStateManager`).
+const ATTEMPTS_MAX: u32 = 5;
+const BACKOFF_MS: i64 = 1_000;
+const TIMEOUT_MS: i32 = 30_000;
+/// Maximum size of the copied records that are read at once. One batch may be larger.
+const READ_BYTES_MAX: usize = 1 << 20;
+/// Share of a batch for the headers that describe a dead letter.
+const HEADER_BYTES_MAX: usize = 4 << 10;
+/// Maximum size of the two lengths in a header.
+const LENGTHS_BYTES_MAX: usize = 10;
+
+/// Batch for a dead-letter queue.
+struct Batch<'a> {
+    queue: &'a str,
+    /// Partition from which the records come. It decides the partition of the queue.
+    source_partition: i32,
+    bytes: Bytes,
+    records: i64,
+}
+
+/// Writes dead letters to their topics, over the same connections as other requests between brokers.
+pub(crate) struct DeadLetterTopics {
+    peers: Peers,
+    /// This broker, once it is wired.
+    handles: OnceLock<Weak<BrokerHandles>>,
+}
+
+impl DeadLetterTopics {
+    pub(crate) fn new(peers: Peers) -> Self {
+        Self { peers, handles: OnceLock::new() }
+    }
+
+    /// Sets the broker that has the metadata and creates topics.
+    pub(crate) fn serve(&self, handles: &Arc<BrokerHandles>) {
+        let _ = self.handles.set(Arc::downgrade(handles));
+    }
+
+    async fn try_write(
+        &self,
+        broker: &BrokerHandles,
+        group_id: &Arc<str>,
+        source: &Arc<Partition>,
+        letters: &DeadLetters,
+    ) -> Result<(), ApiError> {
+        let config = group_config(broker, group_id)?;
+        let queue = &config.errors_deadletterqueue_topic_name;
+        let copies = config.errors_deadletterqueue_copy_record_enable;
+        find_or_create_topic(broker, queue).await?;
+        let mut next = letters.first;
+        while next <= letters.last {
+            let (originals, read_to) =
+                if copies { read(source, next, letters.last).await } else { (BTreeMap::new(), letters.last) };
+            while next <= read_to {
+                let bytes_max = broker.metadata.topic_config(queue).max_message_bytes;
+                let builder = Builder {
+                    group_id,
+                    source,
+                    letters,
+                    originals: &originals,
+                    bytes_max: usize::try_from(bytes_max).unwrap_or(0),
+                    now_ms: broker.clock.now_ms(),
+                };
+                let (batch, after) = builder.batch(next, read_to);
+                let letters =
+                    Batch { queue, source_partition: source.index(), bytes: batch, records: after - next };
+                self.produce(broker, group_id, &letters).await?;
+                next = after;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes a batch. Retries after transient errors.
+    async fn produce(
+        &self,
+        broker: &BrokerHandles,
+        group_id: &Arc<str>,
+        batch: &Batch<'_>,
+    ) -> Result<(), ApiError> {
+        let metrics = broker.shares.group_metrics(group_id);
+        let mut backoff_ms = BACKOFF_MS;
+        let mut attempt = 1;
+        loop {
+            let written = self.produce_once(broker, batch).await;
+            metrics.dead_letters(written.is_ok().then_some(batch.records));
+            match written {
+                Err(error) if attempt < ATTEMPTS_MAX && error.code.is_retriable() => {
+                    broker.clock.sleep_until(broker.clock.steady_ms().saturating_add(backoff_ms)).await;
+                    backoff_ms *= 2;
+                    attempt += 1;
+                }
+                done => return done,
+            }
+        }
+    }
+
+    async fn produce_once(&self, broker: &BrokerHandles, batch: &Batch<'_>) -> Result<(), ApiError> {
+        let Batch { queue, source_partition, bytes, .. } = batch;
+        let image = broker.metadata.image();
+        let topic = image.topics.get(queue).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let partition = source_partition % topic.partition_count().max(1);
+        let leader = topic.partition(partition).map_or(-1, |partition| partition.leader);
+        let peer = self.peers.to(&image, leader).ok_or(ErrorCode::LeaderNotAvailable)?;
+        let request = produce_request((queue, topic.id), partition, Some(bytes.clone()), TIMEOUT_MS);
+        let called = peer.call(request, 9..=12, i64::from(TIMEOUT_MS)).await;
+        let answered =
+            called.map_err(|error| ApiError::with(ErrorCode::NetworkException, error.to_string()))?;
+        Ok(produced(answered.response).map(drop)?)
+    }
+}
+
+impl DeadLetterQueues for DeadLetterTopics {
+    fn write<'a>(
+        &'a self,
+        group_id: &'a Arc<str>,
+        source: &'a Arc<Partition>,
+        letters: &'a DeadLetters,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let Some(broker) = self.handles.get().and_then(Weak::upgrade) else { return };
+            let DeadLetters { first, last, .. } = *letters;
+            let partition = source.name();
+            match self.try_write(&broker, group_id, source, letters).await {
+                Ok(()) => info!(group = %group_id, partition, first, last, "dead letters written"),
+                Err(error) => {
+                    warn!(group = %group_id, partition, first, last, %error, "cannot write dead letters");
+                }
+            }
+        })
+    }
+}
+
+fn group_config(broker: &BrokerHandles, group_id: &str) -> Result<GroupConfig, ApiError> {
+    let image = broker.metadata.image();
+    let values = image.config(&ConfigResource::group(group_id)).cloned().unwrap_or_default();
+    let of_broker = broker.metadata.broker_config();
+    let config = GroupConfig::resolve(&GroupConfig::adapt(&values, &of_broker).0, &of_broker);
+    config.map_err(|error| ApiError::with(ErrorCode::InvalidConfig, error.to_string()))
+}
+
+/// Checks that share groups may write to the topic. Creates it if it is missing and the configuration allows that.
+async fn find_or_create_topic(broker: &BrokerHandles, queue: &str) -> Result<(), ApiError> {
+    let refuse = |text: String| Err(ApiError::with(ErrorCode::InvalidConfig, text));
+    let config = broker.metadata.broker_config();
+    let prefix = &config.errors_deadletterqueue_topic_name_prefix;
+    if queue.is_empty() {
+        return refuse("errors.deadletterqueue.topic.name is no longer set for the group".to_owned());
+    }
+    if !queue.starts_with(prefix.as_str()) {
+        return refuse(format!(
+            "{queue} does not start with {prefix} (errors.deadletterqueue.topic.name.prefix)"
+        ));
+    }
+    if broker.metadata.image().topics.get(queue).is_some() {
+        let is_enabled = broker.metadata.topic_config(queue).errors_deadletterqueue_group_enable;
+        let text = || format!("set errors.deadletterqueue.group.enable=true for the topic {queue}");
+        return if is_enabled { Ok(()) } else { refuse(text()) };
+    }
+    if !config.errors_deadletterqueue_auto_create_topics_enable {
+        return refuse(format!(
+            "create the topic {queue}, or set errors.deadletterqueue.auto.create.topics.enable=true"
+        ));
+    }
+    let set = |name: &str, value: &str| (name.to_owned(), Some(value.to_owned()));
+    let configs =
+        vec![set("errors.deadletterqueue.group.enable", "true"), set("message.timestamp.type", "CreateTime")];
+    let topic = NewTopic { configs, ..NewTopic::with_defaults(queue) };
+    match auto_create::create_topics(broker, vec![topic]).await.pop() {
+        Some(Err(error)) if error.code != ErrorCode::TopicAlreadyExists => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Reads records by offset, up to a size. Also returns the last offset that was read. Records that cannot be read are left
+/// out, as those that retention has deleted.
+async fn read(
+    source: &Arc<Partition>,
+    first: Offset,
+    last: Offset,
+) -> (BTreeMap<Offset, RecordView>, Offset) {
+    let read = source.read_any_tier(first, READ_BYTES_MAX).await;
+    let reading = tokio::task::spawn_blocking(move || {
+        let read = read.ok()?;
+        let batches = read.batches.iter().flat_map(BatchView::all).map_while(Result::ok);
+        let mut records = BTreeMap::new();
+        let mut read_to = None;
+        for batch in batches.take_while(|batch| batch.base_offset() <= last) {
+            read_to = Some(batch.last_offset().min(last));
+            let within = |record: &RecordView| (first..=last).contains(&record.offset);
+            let found = batch.records().into_iter().flatten().map_while(Result::ok).filter(within);
+            records.extend(found.map(|record| (record.offset, record)));
+        }
+        Some((records, read_to?))
+    });
+    reading.await.ok().flatten().unwrap_or_else(|| (BTreeMap::new(), last))
+}
+
+/// Returns the size that a copy of the record adds to a dead letter, at most.
+fn copied_bytes(record: &RecordView) -> usize {
+    let size = |part: Option<&Bytes>| part.map_or(0, Bytes::len);
+    let headers = record.headers().map(|(name, value)| LENGTHS_BYTES_MAX + name.len() + size(value.as_ref()));
+    size(record.key.as_ref()) + size(record.value.as_ref()) + headers.sum::<usize>()
+}
+
+/// Builder of batches for a dead-letter queue.
+struct Builder<'a> {
+    group_id: &'a str,
+    source: &'a Partition,
+    letters: &'a DeadLetters,
+    /// Records to copy.
+    originals: &'a BTreeMap<Offset, RecordView>,
+    bytes_max: usize,
+    now_ms: i64,
+}
+
+impl Builder<'_> {
+    /// Builds a batch with the letters from `next` to `last`, or as many as fit. Also returns the offset after them.
+    fn batch(&self, next: Offset, last: Offset) -> (Bytes, Offset) {
+        let mut batch = BatchBuilder::new();
+        for offset in next..=last {
+            let original = self.originals.get(&offset);
+            let copied = original.map_or(0, copied_bytes);
+            let is_full = batch.size_bytes() + copied + HEADER_BYTES_MAX > self.bytes_max;
+            if is_full && batch.record_count() > 0 {
+                return (batch.build(), offset);
+            }
+            // A record that is too large for the queue is not copied.
+            let original = original.filter(|_| !is_full);
+            batch = self.letter(batch, offset, original);
+        }
+        (batch.build(), last + 1)
+    }
+
+    fn letter(&self, batch: BatchBuilder, offset: Offset, original: Option<&RecordView>) -> BatchBuilder {
+        let Self { group_id, source, letters, .. } = self;
+        let (partition, offset) = (source.index().to_string(), offset.to_string());
+        let count = letters.delivery_count.to_string();
+        let cause = if letters.is_rejected {
+            "Offset rejected by client."
+        } else {
+            "Offset delivery count exceeded the threshold."
+        };
+        let own = [
+            ("__dlq.errors.topic", &**source.topic()),
+            ("__dlq.errors.partition", &partition),
+            ("__dlq.errors.offset", &offset),
+            ("__dlq.errors.group", group_id),
+            ("__dlq.errors.delivery.count", &count),
+            ("__dlq.errors.message", cause),
+        ]
+        .map(|(name, value)| (name, Some(value.as_bytes())));
+        let copied: Vec<_> = original.into_iter().flat_map(RecordView::headers).collect();
+        let names: Vec<_> = copied.iter().map(|(name, _)| String::from_utf8_lossy(name)).collect();
+        let copied = names.iter().zip(&copied).map(|(name, (_, value))| (&**name, value.as_deref()));
+        // A record that was a dead letter before describes only its last failure.
+        let mut headers: Vec<_> =
+            copied.filter(|(name, _)| own.iter().all(|(other, _)| other != name)).collect();
+        headers.extend(own);
+        let key = original.and_then(|original| original.key.as_deref());
+        let value = original.and_then(|original| original.value.as_deref());
+        batch.record_with_headers(self.now_ms, key, value, &headers)
+    }
+}

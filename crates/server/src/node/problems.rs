@@ -1,0 +1,248 @@
+//! Conditions of this node that an operator should act on. They name no topic, group or user.
+
+use std::sync::{Arc, Weak};
+
+use super::BrokerHandles;
+use klamm_activity::Problem;
+use klamm_activity::text::{self, sentence};
+use klamm_base::platform;
+use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
+
+use klamm_log::Partition;
+use klamm_security::tls::Validity;
+
+/// A disk is nearly full with less than a tenth of it free, and less than this.
+const LOW_DISK_BYTES: u64 = 2 << 30;
+/// Time beyond `transaction.max.timeout.ms` after which an open transaction hangs, as in Kafka's metric of late ones.
+const LATE_TRANSACTION_MS: i64 = 300_000;
+
+fn critical(cause: String, fix: &str) -> Problem {
+    Problem { is_critical: true, cause, fix: fix.to_owned() }
+}
+
+fn warning(cause: String, fix: &str) -> Problem {
+    Problem { is_critical: false, cause, fix: fix.to_owned() }
+}
+
+/// Current problems, the critical ones first.
+pub(crate) fn find(broker: &BrokerHandles) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    of_store(broker, &mut problems);
+    of_logs(broker, &mut problems);
+    of_cluster(broker, &mut problems);
+    of_security(broker, &mut problems);
+    problems.extend(few_replicas(broker));
+    problems.extend(of_tiered_storage(broker));
+    problems.extend(hanging_transactions(broker));
+    problems.sort_by_key(|problem| !problem.is_critical);
+    problems
+}
+
+fn of_store(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
+    const SPACE: &str = "Enlarge the disk. Deleting topics or lowering their `retention.ms` or `retention.bytes` also frees \
+                         space, but removes records permanently, whether or not they were consumed.";
+    let store = broker.logs.store();
+    let health = store.health().borrow().clone();
+    if !health.is_sound() {
+        let cause = sentence(&health.to_string());
+        let fix = match (health.is_broken(), health.accepts_records()) {
+            (true, _) => "Copy the data directory if it is readable, repair the disk, and restart the node.",
+            (false, true) => {
+                "Copy the data directory, then replace the disk. The node gets its partitions back from the other brokers, \
+                 but those without another in-sync replica lose their records."
+            }
+            (false, false) if cause.contains("disk is full") => SPACE,
+            (false, false) => "Check the disk and its free space. The node resumes writes automatically.",
+        };
+        problems.push(critical(cause, fix));
+    } else if let Ok(volume) = platform::volume(store.directory())
+        && volume.free_bytes < LOW_DISK_BYTES.min(volume.total_bytes / 10)
+    {
+        let (free, total) = (volume.free_bytes >> 20, volume.total_bytes >> 20);
+        problems.push(warning(format!("The disk is nearly full: {free} of {total} MiB are free."), SPACE));
+    }
+    if store.has_lost_synced_writes() {
+        let cause = "The disk lost writes that it had confirmed as synced.".to_owned();
+        problems.push(warning(cause, "Check the disk and its write cache. The node's log has the details."));
+    }
+    if store.usage().is_write_stalled {
+        let cause = "Writes are slowed down, as the disk does not keep up.".to_owned();
+        problems
+            .push(warning(cause, "Use a faster disk, compress records in the producers, or add brokers."));
+    }
+}
+
+fn of_logs(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
+    if let count @ 1.. = broker.logs.committed_truncations() {
+        problems.push(critical(
+            format!("The node has truncated committed records that a leader lacked, and keeps {count} file(s) with them."),
+            "Read the files in the folder `truncated` of its data directory with `klamm dump-log`, then move their folders \
+             away. They are deleted after `klamm.log.preserve.ms`.",
+        ));
+    }
+    if let count @ 1.. = broker.logs.strays().len() {
+        problems.push(warning(
+            format!("The node has set aside {count} log(s) that the metadata does not mention."),
+            "That is expected if their topics were deleted while it was down. Otherwise stop it and copy its data \
+             directory, as they are deleted after `klamm.log.preserve.ms`. Its log names them.",
+        ));
+    }
+}
+
+fn of_cluster(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
+    let progress = broker.activity.progress.get().and_then(Weak::upgrade);
+    // The store's own problem is listed already.
+    let accepts_records = broker.logs.store().health().borrow().accepts_records();
+    if let Some(why) =
+        progress.filter(|_| accepts_records).and_then(|progress| progress.why_not_ready(broker))
+    {
+        problems.push(critical(
+            format!("The node is not ready: {why}."),
+            "Unless it is starting or stopping, check that a majority of the controllers runs, and that it can reach them.",
+        ));
+    }
+    if broker.metadata.quorum().is_joining() {
+        let cause = "The node is not a voter yet, so the quorum survives fewer failures.".to_owned();
+        problems
+            .push(warning(cause, "If that lasts, check that the other nodes reach its advertised address."));
+    }
+    let failed = broker.replicas.followers().failed;
+    if failed > 0 {
+        problems.push(warning(
+            format!("Replication to this node fails for {failed} of its partitions."),
+            "The node's log names the partitions and the errors. Check that it can reach their leaders.",
+        ));
+    }
+    let status = broker.metadata.status();
+    let errors = status.load_errors + status.apply_errors;
+    if errors > 0 {
+        problems.push(warning(
+            format!("The node could not load or apply {errors} of the changes to the metadata."),
+            "Its log has the errors. Remove their cause, and restart the node.",
+        ));
+    }
+}
+
+/// Internal topics that were created before the other brokers joined.
+fn few_replicas(broker: &BrokerHandles) -> Option<Problem> {
+    let (config, image) = (broker.metadata.broker_config(), broker.metadata.image());
+    let wanted = usize::try_from(config.default_replication_factor.min(3)).ok()?.min(image.brokers.len());
+    let names = [
+        CONSUMER_OFFSETS_TOPIC,
+        TRANSACTION_STATE_TOPIC,
+        SHARE_GROUP_STATE_TOPIC,
+        klamm_registry::TOPIC,
+        klamm_log::REMOTE_METADATA_TOPIC,
+    ];
+    let topics = names.into_iter().filter_map(|name| image.topics.get(name));
+    let count = topics.filter(|topic| topic.partitions().any(|(_, one)| one.replicas.len() < wanted)).count();
+    (count > 0).then(|| {
+        warning(
+            format!("{count} internal topic(s) have fewer than {wanted} replicas: offsets, transactions or schemas are less durable than records."),
+            &format!("Run `klamm rebalance --replication-factor {wanted}`. It also copies other topics with fewer replicas, \
+                      which needs disk space: check with `--dry-run` first."),
+        )
+    })
+}
+
+fn of_security(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
+    let now_seconds = broker.clock.now_ms() / 1_000;
+    for (listener, Validity { subject, end, .. }) in broker.certificates.ending(now_seconds) {
+        let certificate = format!("The certificate {} of the listener {listener}", text::name(&subject));
+        let fix = "Renew it. The node reloads changed certificate files without a restart.";
+        problems.push(match (end - now_seconds) / 3_600 {
+            _ if end < now_seconds => critical(format!("{certificate} has expired."), fix),
+            hours @ ..48 => warning(format!("{certificate} expires in {hours} h."), fix),
+            hours => warning(format!("{certificate} expires in {} days.", hours / 24), fix),
+        });
+    }
+    if broker.access.as_ref().is_some_and(|access| access.is_dry_run()) {
+        problems.push(warning(
+            "ACLs are not enforced: the authorizer is in a dry run.".to_owned(),
+            "Add the ACLs that `/denied` lists, then restart the node without the dry run. Review them first: the list \
+             includes unwanted clients, and lacks those that have been idle, which would be denied.",
+        ));
+    }
+}
+
+/// Counts the partitions that need tiered storage.
+pub(crate) fn tiered_partitions(broker: &BrokerHandles) -> usize {
+    broker.logs.all().iter().filter(|log| log.config().remote_storage_enable).count()
+}
+
+fn of_tiered_storage(broker: &BrokerHandles) -> Option<Problem> {
+    if let Some(remote) = broker.remote.get() {
+        let fix = "Check the object store and its credentials. The node's log has the errors. Until then, records stay \
+                   on the local disk, which may fill up.";
+        return remote.problem().map(|cause| warning(cause, fix));
+    }
+    let fix = "Restart it with the `--remote` of the other nodes. Until then, it cannot serve or save anything in the bucket.";
+    match tiered_partitions(broker) {
+        0 => lacks_tiered_storage(broker).then(|| {
+            warning("The node has no tiered storage, but the cluster has tiered topics.".to_owned(), fix)
+        }),
+        count => Some(critical(
+            format!("The node has no tiered storage, but {count} of its partitions need it."),
+            fix,
+        )),
+    }
+}
+
+/// True for a broker without tiered storage in a cluster with tiered topics.
+pub fn lacks_tiered_storage(broker: &BrokerHandles) -> bool {
+    let image = broker.metadata.image();
+    broker.remote.get().is_none()
+        && broker.metadata.broker_config().roles().broker
+        && image.topics.iter().any(|topic| image.is_tiered(&topic.name))
+}
+
+/// Tries tiered storage now. Unlike the other problems, the result has the object store's error.
+pub(crate) async fn probe_tiered_storage(broker: &BrokerHandles, is_allowed: bool) -> Option<Problem> {
+    if !is_allowed {
+        return Some(warning(
+            "Its tiered storage was not checked.".to_owned(),
+            "That needs ALTER on the cluster.",
+        ));
+    }
+    let Some(remote) = broker.remote.get() else {
+        let fix = "Its log says why. Restart it with the --remote of the other nodes.";
+        return Some(critical("It has no tiered storage.".to_owned(), fix));
+    };
+    let flaw = remote.probe().await.err()?;
+    Some(Problem {
+        is_critical: flaw.is_blocking,
+        cause: format!(
+            "Its check of tiered storage fails, as {}: {}.",
+            flaw.summary,
+            flaw.error.to_string().trim_end_matches('.')
+        ),
+        fix: "Check its --remote, the endpoint, and the credentials with their permissions.".to_owned(),
+    })
+}
+
+fn hanging_transactions(broker: &BrokerHandles) -> Option<Problem> {
+    let limit_ms =
+        i64::from(broker.metadata.broker_config().transaction_max_timeout_ms) + LATE_TRANSACTION_MS;
+    let late_ms = broker.logs.clock().read().wall_ms - limit_ms;
+    let hangs = |log: &&Arc<Partition>| {
+        let offsets = log.offsets();
+        offsets.last_stable < offsets.high_watermark
+            && log.is_leader()
+            && log.producers().iter().any(|producer| {
+                producer.current_transaction_start_offset >= 0
+                    && (0..late_ms).contains(&producer.last_timestamp)
+            })
+    };
+    let count = broker.logs.all().iter().filter(hangs).count();
+    (count > 0).then(|| {
+        warning(
+            format!(
+                "A transaction may hang in {count} of this node's partitions: it is open, and its last record is dated \
+                 more than {} minutes ago. Consumers with `read_committed` wait for it.",
+                limit_ms / 60_000
+            ),
+            &format!("Find it with `klamm transactions find-hanging --broker-id {}`. If that lists it, you can abort it, which \
+                      discards its records for those consumers.", broker.node_id),
+        )
+    })
+}

@@ -1,0 +1,169 @@
+//! Readiness of a node, with the reason if it is not ready.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::Mutex;
+
+use super::BrokerHandles;
+use klamm_metadata::image::BrokerImage;
+use klamm_quorum::Leaderless;
+use klamm_replication::lifecycle::BrokerState;
+use klamm_replication::registration::BrokerLifecycle;
+use klamm_storage::Health;
+
+/// A node without a controller for this time is not ready: the default of `broker.session.timeout.ms`. Its topics
+/// cannot be changed, no replica leaves an ISR, and producers with acks=all may wait forever. When no node has a
+/// controller, they still have to find each other, as at the first start of a cluster.
+const LEADERLESS_MS: i64 = 9_000;
+
+/// Progress of a node's start, for the readiness check.
+#[derive(Default)]
+pub struct Progress {
+    lifecycle: Mutex<Option<Arc<BrokerLifecycle>>>,
+    is_started: AtomicBool,
+}
+
+impl Progress {
+    /// Marks that the metadata is loaded, and that the node registers if it is a broker.
+    pub fn joins(&self, lifecycle: Option<Arc<BrokerLifecycle>>) {
+        *self.lifecycle.lock() = lifecycle;
+    }
+
+    /// Marks the start as complete.
+    pub fn set_started(&self) {
+        self.is_started.store(true, Ordering::Relaxed);
+    }
+
+    /// Kafka's `BrokerState`: 3 for a running controller, 1 for a node that waits for the metadata.
+    pub(crate) fn broker_state(&self, broker: &BrokerHandles) -> i64 {
+        if broker.stopping.is_cancelled() {
+            return BrokerState::ShuttingDown as i64;
+        }
+        let state = self.lifecycle().map(|lifecycle| *lifecycle.state().borrow());
+        let is_started = self.is_started.load(Ordering::Relaxed);
+        let otherwise = if is_started { BrokerState::Running } else { BrokerState::Starting };
+        state.unwrap_or(otherwise) as i64
+    }
+
+    /// Reason why clients are not served; `None` if they are.
+    pub fn why_not_ready(&self, broker: &BrokerHandles) -> Option<String> {
+        self.why_not_ready_for(broker, Health::accepts_records)
+    }
+
+    /// As [`Self::why_not_ready`], for clients that need only `suffices` of the store.
+    pub fn why_not_ready_for(&self, broker: &BrokerHandles, suffices: fn(&Health) -> bool) -> Option<String> {
+        if let Some(conflict) = broker.identity_conflict().or_else(|| broker.metadata.quorum().conflict()) {
+            return Some(conflict);
+        }
+        let lifecycle = self.lifecycle();
+        let is_fenced = |own: &Arc<BrokerImage>| own.fenced;
+        let facts = Facts {
+            is_stopping: broker.stopping.is_cancelled(),
+            is_started: self.is_started.load(Ordering::Relaxed),
+            state: lifecycle.as_ref().map(|lifecycle| *lifecycle.state().borrow()),
+            fenced: broker.metadata.image().brokers.get(&broker.metadata.node_id()).map(is_fenced),
+            leaderless: broker.metadata.quorum().leaderless(),
+        };
+        let health = broker.logs.store().health().borrow().clone();
+        // A missing controller comes first, as it is the reason why a broker is fenced.
+        if facts.is_stopping || suffices(&health) { facts.why_not_ready() } else { Some(health.to_string()) }
+    }
+
+    fn lifecycle(&self) -> Option<Arc<BrokerLifecycle>> {
+        self.lifecycle.lock().clone()
+    }
+}
+
+/// State of a node on which its readiness depends.
+#[derive(Clone, Debug)]
+struct Facts {
+    is_stopping: bool,
+    is_started: bool,
+    /// `None` before the metadata is loaded, and on a node that is only a controller.
+    state: Option<BrokerState>,
+    /// `None` if the node is not registered as a broker.
+    fenced: Option<bool>,
+    leaderless: Option<Leaderless>,
+}
+
+impl Facts {
+    fn why_not_ready(&self) -> Option<String> {
+        let is_long = |leaderless: &&Leaderless| !self.is_stopping && leaderless.for_ms >= LEADERLESS_MS;
+        let leaderless = self.leaderless.as_ref().filter(is_long).map(ToString::to_string);
+        match (self.why_not_serving(), leaderless) {
+            (Some(why), Some(leaderless)) => Some(format!("{why}; {leaderless}")),
+            (why, leaderless) => why.map(str::to_owned).or(leaderless),
+        }
+    }
+
+    fn why_not_serving(&self) -> Option<&'static str> {
+        let why = match self.state {
+            _ if self.is_stopping => "the node is stopping",
+            Some(BrokerState::ShuttingDown) => "the broker is stopping",
+            Some(BrokerState::PendingControlledShutdown) => {
+                "the broker is transferring leadership before shutdown"
+            }
+            Some(BrokerState::Starting) => "the broker is starting: registering and loading metadata",
+            Some(BrokerState::Recovery) => {
+                "the broker has loaded the metadata and is waiting for a controller to unfence it"
+            }
+            Some(BrokerState::Running) if self.fenced == Some(true) => {
+                "the broker is fenced: the controller received no heartbeat in time"
+            }
+            Some(BrokerState::Running) if self.fenced.is_none() => "the broker is not registered",
+            Some(BrokerState::Running) if self.is_started => return None,
+            Some(BrokerState::Running) => {
+                "the broker is creating its initial topics, or loading schemas, or becoming a voter"
+            }
+            None if self.is_started => return None,
+            None => "the node is starting: waiting for metadata",
+        };
+        Some(why)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const READY: Facts = Facts {
+        is_stopping: false,
+        is_started: true,
+        state: Some(BrokerState::Running),
+        fenced: Some(false),
+        leaderless: None,
+    };
+
+    #[test]
+    fn a_broker_is_ready_when_it_is_unfenced_and_has_started() {
+        assert_eq!(READY.why_not_ready(), None);
+        let controller = Facts { state: None, fenced: None, ..READY };
+        assert_eq!(controller.why_not_ready(), None);
+        let leaderless = |for_ms| {
+            let unreachable = vec![(1, "one:9".to_owned())];
+            Facts { leaderless: Some(Leaderless { for_ms, unreachable }), ..READY }
+        };
+        assert_eq!(leaderless(LEADERLESS_MS - 1).why_not_ready(), None, "a new leader may be elected");
+        let in_state = |state| Facts { state: Some(state), ..READY };
+        for (facts, why) in [
+            (Facts { state: None, is_started: false, ..READY }, "waiting for metadata"),
+            (in_state(BrokerState::Starting), "registering"),
+            (in_state(BrokerState::Recovery), "waiting for a controller to unfence it"),
+            (Facts { is_started: false, ..READY }, "creating its initial topics"),
+            (Facts { fenced: Some(true), ..READY }, "is fenced: the controller"),
+            (Facts { fenced: None, ..READY }, "is not registered"),
+            (in_state(BrokerState::PendingControlledShutdown), "transferring leadership"),
+            (in_state(BrokerState::ShuttingDown), "the broker is stopping"),
+            (Facts { is_stopping: true, ..READY }, "the node is stopping"),
+            (leaderless(LEADERLESS_MS), "unreachable voters: 1 at one:9"),
+            (
+                Facts { state: None, is_started: false, ..leaderless(99_000) },
+                "metadata; no controller has been active for 99 s",
+            ),
+        ] {
+            let found = facts.why_not_ready();
+            assert!(found.as_deref().is_some_and(|found| found.contains(why)), "{facts:?}: {found:?}");
+        }
+    }
+}

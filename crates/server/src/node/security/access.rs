@@ -1,0 +1,83 @@
+//! Authorizer of a node, and its denials. Each is logged in the format of Kafka's audit log, and kept with the ACL that
+//! would have allowed the action.
+
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use parking_lot::Mutex;
+
+use klamm_security::acl::ResourceType;
+use klamm_security::authorizer::{Authorizer, Rule};
+use klamm_security::denials::{Action, Circumstances, Denial, Denials};
+use klamm_security::principal::Principal;
+
+/// Authorizer of a broker, with its denials.
+#[derive(Debug)]
+pub struct Access {
+    pub(super) authorizer: Authorizer,
+    /// Logs and counts denials, but lets the requests through.
+    is_dry_run: bool,
+    denials: Mutex<Denials>,
+    denied: AtomicI64,
+}
+
+impl Access {
+    /// Creates the authorizer. With a dry run, denied requests are logged and served.
+    pub(crate) fn new(authorizer: Authorizer, is_dry_run: bool) -> Self {
+        Self { authorizer, is_dry_run, denials: Mutex::default(), denied: AtomicI64::new(0) }
+    }
+
+    /// Denials since the start, the latest first.
+    pub fn denials(&self) -> Vec<(Action, Denial)> {
+        self.denials.lock().list()
+    }
+
+    /// Number of denials since the start.
+    pub fn denied(&self) -> i64 {
+        self.denied.load(Ordering::Relaxed)
+    }
+
+    /// True if denied requests are served.
+    pub(crate) fn is_dry_run(&self) -> bool {
+        self.is_dry_run
+    }
+
+    /// True if the principal is in `super.users`.
+    pub fn is_super_user(&self, principal: &Principal) -> bool {
+        self.authorizer.is_super_user(principal)
+    }
+
+    /// Counts a denial, and logs it within the rate limit.
+    pub(super) fn count(&self, action: &Action, rule: &Rule, at: Circumstances<'_>) {
+        self.denied.fetch_add(1, Ordering::Relaxed);
+        let mut denials = self.denials.lock();
+        let Some(count) = denials.add(action, rule, at) else { return };
+        let unlogged = Some(denials.take_unlogged(&action.principal)).filter(|count| *count > 0);
+        drop(denials);
+        let by = match rule {
+            Rule::Acl(acl) => format!("MatchingAcl(acl={acl})"),
+            Rule::SuperUser | Rule::DefaultAllow | Rule::DefaultDeny => "DefaultDeny".to_owned(),
+        };
+        let Action { principal, operation, resource_type, resource } = action;
+        let (kind, Circumstances { host, client_id, api, .. }) = (kafka_name(*resource_type), at);
+        // Kafka's own words, which security tools know.
+        klamm_base::info!(
+            client_id,
+            count,
+            unlogged,
+            dry_run = self.is_dry_run.then_some(true),
+            "Principal = {principal} is Denied operation = {operation} from host = {host} on resource = {kind}:LITERAL:{resource} for request = {api} with resourceRefCount = 1 based on rule {by}",
+        );
+    }
+}
+
+/// Name of a type in Kafka's audit log (`SecurityUtils.resourceTypeName`).
+fn kafka_name(kind: ResourceType) -> &'static str {
+    match kind {
+        ResourceType::Topic => "Topic",
+        ResourceType::Group => "Group",
+        ResourceType::Cluster => "Cluster",
+        ResourceType::TransactionalId => "TransactionalId",
+        ResourceType::DelegationToken => "DelegationToken",
+        ResourceType::User => "User",
+    }
+}

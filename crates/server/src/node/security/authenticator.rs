@@ -1,0 +1,306 @@
+//! Authentication of a client, the same for its first login, for re-authentication, and on the HTTP port.
+//!
+//! An [`Attempt`] verifies credentials and checks their expiry. [`Entrance`] counts, logs and delays the result.
+
+use std::future::poll_fn;
+use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::Poll;
+
+use bytes::Bytes;
+
+use super::listener::ListenerSecurity;
+use super::login_pool::{Claim, QUEUED_MAX};
+use super::users::{Thread, Users};
+use crate::node::BrokerHandles;
+use crate::node::failure_log::{FailureKind, shortened};
+use klamm_base::metrics::LoginEvent;
+use klamm_base::process::end::contain;
+use klamm_metadata::Image;
+use klamm_security::principal::NODE_USER;
+use klamm_security::sasl::server::Authentication;
+use klamm_security::sasl::{Login, Mechanism, Refusal, Step};
+
+/// Maximum number of characters of a user name in the log.
+const USER_CHARS_MAX: usize = 128;
+/// Maximum number of characters of a reason in the log.
+const REASON_CHARS_MAX: usize = 512;
+
+/// End of a login that did not succeed.
+#[derive(Debug, PartialEq, Eq)]
+pub enum LoginFailure {
+    /// Invalid credentials.
+    Refused(Mechanism, Refusal),
+    /// Failed TLS handshake, or a request that has no place in a login.
+    Protocol(String),
+    /// The broker cannot decide now. It closes the connection, so that the client retries: after
+    /// SASL_AUTHENTICATION_FAILED, Java clients give up.
+    Unavailable(String),
+    /// The client left or fell silent, as port probes do. That is not counted.
+    Abandoned(String),
+}
+
+impl LoginFailure {
+    /// Reason for operators. It has no secret.
+    pub(crate) fn reason(&self) -> String {
+        match self {
+            Self::Refused(mechanism, refusal) => describe(*mechanism, refusal),
+            Self::Protocol(reason) | Self::Unavailable(reason) | Self::Abandoned(reason) => reason.clone(),
+        }
+    }
+}
+
+/// Result of a step that did not fail.
+pub enum Progress {
+    Challenge(Vec<u8>),
+    /// Last message, user, and lifetime of the session in milliseconds if it has one. A lifetime of 0 permits no request.
+    Complete(Vec<u8>, Login, Option<i64>),
+}
+
+/// Login with one mechanism that is under way.
+pub struct Attempt {
+    listener: Arc<ListenerSecurity>,
+    peer: IpAddr,
+    authentication: Authentication,
+    has_begun: bool,
+    /// True if credentials were looked up that the broker may not have loaded or updated yet.
+    is_premature: bool,
+}
+
+/// Arguments of one step, which can move to the pool.
+struct StepInput {
+    listener: Arc<ListenerSecurity>,
+    image: Arc<Image>,
+    cluster_id: Arc<str>,
+    token: Bytes,
+    now_ms: i64,
+}
+
+/// Result of one step.
+struct StepOutput {
+    result: Result<Step, Refusal>,
+    needs_pool: Option<Claim>,
+    used_metadata: bool,
+}
+
+impl StepInput {
+    fn run(&self, authentication: &mut Authentication, thread: Thread) -> StepOutput {
+        let users = Users::new(&self.listener, &self.image.security, &self.cluster_id, thread);
+        let nonce = uuid::Uuid::new_v4().simple().to_string();
+        let result = contain(|| authentication.step(&self.token, &nonce, self.now_ms, &users));
+        StepOutput {
+            result: result.unwrap_or_else(|| Err(unreadable())),
+            needs_pool: users.needs_pool.get(),
+            used_metadata: users.used_metadata.get(),
+        }
+    }
+}
+
+fn unreadable() -> Refusal {
+    Refusal { user: None, message: None, reason: "unreadable message".into() }
+}
+
+/// Awaits a future that parses the input of an unauthenticated client. `None` if it panicked.
+pub(crate) async fn contained<T>(reading: impl Future<Output = T>) -> Option<T> {
+    let mut reading = pin!(reading);
+    poll_fn(|task| contain(|| reading.as_mut().poll(task)).map_or(Poll::Ready(None), |poll| poll.map(Some)))
+        .await
+}
+
+impl Attempt {
+    pub fn new(listener: &Arc<ListenerSecurity>, mechanism: Mechanism, peer: IpAddr) -> Self {
+        let authentication = Authentication::new(mechanism);
+        Self { listener: Arc::clone(listener), peer, authentication, has_begun: false, is_premature: false }
+    }
+
+    pub(crate) fn mechanism(&self) -> Mechanism {
+        self.authentication.mechanism()
+    }
+
+    /// Refusal that is already decided, and only waits for the client's acknowledgement.
+    pub fn pending_refusal(&self) -> Option<LoginFailure> {
+        let refusal = self.authentication.pending_refusal()?;
+        Some(LoginFailure::Refused(self.mechanism(), refusal.clone()))
+    }
+
+    /// Takes the client's next token.
+    ///
+    /// # Errors
+    /// The failure with which the login ends.
+    pub async fn step(&mut self, broker: &BrokerHandles, token: Bytes) -> Result<Progress, LoginFailure> {
+        let mechanism = self.mechanism();
+        let refused = |refusal| LoginFailure::Refused(mechanism, refusal);
+        if !std::mem::replace(&mut self.has_begun, true) && mechanism == Mechanism::OAuthBearer {
+            contained(self.listener.bearer.prepare(&token)).await.ok_or_else(|| refused(unreadable()))?;
+        }
+        match self.verify(broker, token).await? {
+            Ok(Step::Continue(challenge)) => Ok(Progress::Challenge(challenge)),
+            Ok(Step::Complete(..)) if self.is_premature => Err(LoginFailure::Unavailable(
+                "the users of this node's options are not stored yet".to_owned(),
+            )),
+            // Nodes use PLAIN. An identity provider or a KDC may let anybody choose their name.
+            Ok(Step::Complete(_, login))
+                if mechanism != Mechanism::Plain && login.principal.name() == NODE_USER =>
+            {
+                let reason = "the name is reserved for the nodes".into();
+                Err(refused(Refusal { user: Some(NODE_USER.to_owned()), message: None, reason }))
+            }
+            Ok(Step::Complete(answer, login)) => {
+                let limit_ms = self.listener.session_ms.get(&mechanism).copied().filter(|limit| *limit > 0);
+                let lifetime_ms =
+                    lifetime_ms(mechanism, &login, limit_ms, broker.clock.now_ms()).map_err(refused)?;
+                Ok(Progress::Complete(answer, login, lifetime_ms))
+            }
+            Err(refusal) if self.is_premature => Err(LoginFailure::Unavailable(format!(
+                "credentials are not loaded from the metadata yet ({})",
+                describe(mechanism, &refusal)
+            ))),
+            Err(refusal) => Err(refused(refusal)),
+        }
+    }
+
+    /// Runs a step on this thread, or in the pool if it turns out to be expensive.
+    async fn verify(
+        &mut self,
+        broker: &BrokerHandles,
+        token: Bytes,
+    ) -> Result<Result<Step, Refusal>, LoginFailure> {
+        let is_loaded = broker.metadata.has_caught_up() && broker.logins.has_grants.load(Ordering::Acquire);
+        let input = StepInput {
+            listener: Arc::clone(&self.listener),
+            image: broker.metadata.image(),
+            cluster_id: Arc::clone(&broker.cluster_id),
+            token,
+            now_ms: broker.clock.now_ms(),
+        };
+        let mut output = input.run(&mut self.authentication, Thread::Request);
+        if let Some(claim) = output.needs_pool {
+            // Only the first step of a mechanism looks at credentials, so a new exchange repeats it.
+            let (mechanism, message) = (self.mechanism(), input.token.clone());
+            let work = move || {
+                let mut authentication = Authentication::new(mechanism);
+                let output = input.run(&mut authentication, Thread::Pool);
+                let is_proven = match output.result {
+                    Ok(Step::Complete(..)) => true,
+                    Ok(Step::Continue(_)) => mechanism == Mechanism::Gssapi,
+                    Err(_) => false,
+                };
+                ((authentication, output), is_proven)
+            };
+            let overloaded = || {
+                LoginFailure::Unavailable(format!(
+                    "more than {QUEUED_MAX} authentication attempts are queued"
+                ))
+            };
+            (self.authentication, output) =
+                broker.logins.pool.run(self.peer, (claim, &message), work).await.ok_or_else(overloaded)?;
+        }
+        self.is_premature |= output.used_metadata && !is_loaded;
+        Ok(output.result)
+    }
+}
+
+/// Lifetime of a new session in milliseconds; `None` for no end.
+fn lifetime_ms(
+    mechanism: Mechanism,
+    login: &Login,
+    limit_ms: Option<i64>,
+    now_ms: i64,
+) -> Result<Option<i64>, Refusal> {
+    let left_ms = login.expires_ms.map(|expires_ms| expires_ms.saturating_sub(now_ms).max(0));
+    // As in Kafka, a bearer token within the allowed clock skew logs in, to a session that is already over.
+    if left_ms == Some(0) && mechanism != Mechanism::OAuthBearer {
+        return Err(Refusal::expired(login));
+    }
+    Ok(limit_ms.into_iter().chain(left_ms).min())
+}
+
+fn describe(mechanism: Mechanism, refusal: &Refusal) -> String {
+    let user = refusal.user.as_deref().map(|user| format!(" as {}", shortened(user, USER_CHARS_MAX)));
+    format!("{mechanism}{}: {}", user.unwrap_or_default(), refusal.reason)
+}
+
+/// Place where a client authenticates.
+#[derive(Clone, Copy)]
+pub struct Entrance<'a> {
+    pub broker: &'a BrokerHandles,
+    /// Name of the listener in metrics and in the log.
+    pub listener: &'a str,
+    pub peer: SocketAddr,
+    pub is_reauthentication: bool,
+}
+
+impl Entrance<'_> {
+    /// Counts a successful login.
+    pub fn succeeded(self) {
+        let event =
+            if self.is_reauthentication { LoginEvent::Reauthenticated } else { LoginEvent::Authenticated };
+        self.broker.metrics.listener(self.listener).count(event);
+    }
+
+    /// Counts and logs a failure. Unless the client is gone, it then waits for `delay_ms`
+    /// (`connection.failed.authentication.delay.ms`), before which the client must not be answered.
+    pub async fn failed(self, failure: &LoginFailure, delay_ms: i64) {
+        let Self { broker, listener, peer, is_reauthentication } = self;
+        let (failed, message) = match is_reauthentication {
+            true => (LoginEvent::ReauthenticationFailed, "re-authentication failed"),
+            false => (LoginEvent::AuthenticationFailed, "authentication failed"),
+        };
+        let (kind, event, message) = match failure {
+            LoginFailure::Refused(..) => (FailureKind::Credentials, failed, message),
+            LoginFailure::Protocol(_) => (FailureKind::Handshake, failed, message),
+            LoginFailure::Unavailable(_) => {
+                (FailureKind::Unavailable, LoginEvent::Unavailable, "cannot authenticate now")
+            }
+            LoginFailure::Abandoned(reason) => {
+                klamm_base::debug!(%peer, %listener, %reason, "disconnected during authentication");
+                return;
+            }
+        };
+        broker.metrics.listener(listener).count(event);
+        let now_ms = broker.clock.steady_ms();
+        if let Some(more) = broker.logins.failures.count(kind, peer.ip(), now_ms) {
+            let reason = failure.reason();
+            let reason = shortened(&reason, REASON_CHARS_MAX);
+            klamm_base::info!(%peer, %listener, %reason, more, "{message}");
+        }
+        broker.clock.sleep_until(now_ms.saturating_add(delay_ms)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use klamm_security::sasl::scram::Hash;
+
+    #[test]
+    fn an_expired_credential_gets_no_session() {
+        let lifetime = |mechanism, expires_ms, limit_ms| {
+            lifetime_ms(mechanism, &Login { expires_ms, ..Login::of("alice") }, limit_ms, 1_000).ok()
+        };
+        let scram = Mechanism::Scram(Hash::Sha256);
+        assert_eq!(lifetime(scram, None, None), Some(None));
+        assert_eq!(lifetime(scram, Some(1_001), Some(50)), Some(Some(1)));
+        assert_eq!(lifetime(scram, Some(9_000), Some(50)), Some(Some(50)));
+        assert_eq!(lifetime(scram, Some(1_000), Some(50)), None);
+        assert_eq!(lifetime(scram, Some(i64::MIN), None), None);
+        assert_eq!(lifetime(Mechanism::OAuthBearer, Some(999), None), Some(Some(0)));
+    }
+
+    #[test]
+    fn a_long_user_name_leaves_room_for_the_reason() {
+        let line = describe(Mechanism::Plain, &Refusal::expired(&Login::of(&"ü".repeat(100_000))));
+        assert!(
+            line.chars().count() < REASON_CHARS_MAX && line.ends_with("…: credential has expired"),
+            "{line}"
+        );
+    }
+
+    #[tokio::test]
+    async fn a_panic_of_a_parser_is_contained() {
+        assert_eq!(contained(async { 1 }).await, Some(1));
+        assert_eq!(contained(async { "x".parse::<i32>().expect("a number") }).await, None);
+    }
+}

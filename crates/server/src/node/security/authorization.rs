@@ -1,0 +1,85 @@
+//! Authorization decisions against the ACLs in this node's metadata, which may not be loaded yet.
+
+use std::net::IpAddr;
+
+use super::access::Access;
+use crate::node::BrokerHandles;
+use klamm_security::acl::{CLUSTER, Operation, ResourceType};
+use klamm_security::authorizer::{Requester, Rule};
+use klamm_security::denials::{Action, Circumstances};
+use klamm_security::principal::Principal;
+
+impl Access {
+    /// True if the principal's requests can be decided. Until the metadata is loaded up to the high watermark, a missing
+    /// ACL proves nothing (KIP-801). The exception is this node's own principal: nodes
+    /// that share it could not elect a leader otherwise.
+    fn can_decide(&self, broker: &BrokerHandles, principal: &Principal) -> bool {
+        broker.metadata.has_caught_up()
+            || self.authorizer.is_super_user(principal)
+            || *principal == broker.principal
+    }
+
+    /// Rule that applies to the action under the node's current ACLs.
+    pub(crate) fn decide(
+        &self,
+        broker: &BrokerHandles,
+        requester: Requester<'_>,
+        operation: Operation,
+        resource: (ResourceType, &str),
+    ) -> Rule {
+        if !self.can_decide(broker, requester.principal) {
+            return Rule::DefaultDeny;
+        }
+        self.authorizer.decide(broker.metadata.image().security.acls(), requester, operation, resource)
+    }
+
+    /// Counts and logs a denial, unless it only means that the ACLs are not loaded.
+    pub(crate) fn record(&self, broker: &BrokerHandles, action: &Action, rule: &Rule, at: Circumstances<'_>) {
+        // A dry run serves requests before the ACLs are loaded. Nothing is known about those.
+        if !self.can_decide(broker, &action.principal) {
+            return;
+        }
+        self.count(action, rule, at);
+    }
+
+    /// True if an ACL allows the operation on some resource of the type (`authorizeByResourceType`).
+    pub(crate) fn allows_any(
+        &self,
+        broker: &BrokerHandles,
+        requester: Requester<'_>,
+        operation: Operation,
+        kind: ResourceType,
+    ) -> bool {
+        self.can_decide(broker, requester.principal)
+            && self.authorizer.allows_any(broker.metadata.image().security.acls(), requester, operation, kind)
+    }
+}
+
+impl BrokerHandles {
+    /// False while the ACLs that decide about the principal are not loaded.
+    pub fn can_authorize(&self, principal: &Principal) -> bool {
+        self.access.as_ref().is_none_or(|access| access.is_dry_run() || access.can_decide(self, principal))
+    }
+
+    /// True if an HTTP client may perform the operation on the cluster. A dry run never grants ALL.
+    pub fn may_on_cluster(
+        &self,
+        principal: &Principal,
+        host: IpAddr,
+        operation: Operation,
+        route: &'static str,
+    ) -> bool {
+        let Some(access) = &self.access else { return true };
+        let (requester, resource) =
+            (Requester { principal, host: host.to_canonical() }, (ResourceType::Cluster, CLUSTER));
+        // ALL is not held if one of its operations is denied.
+        let parts = if operation == Operation::All { ResourceType::Cluster.operations() } else { &[] };
+        let rules = [operation].into_iter().chain(parts.iter().copied());
+        let mut rules = rules.map(|operation| access.decide(self, requester, operation, resource));
+        let Some(rule) = rules.find(|rule| !rule.allows()) else { return true };
+        let host = &requester.host.to_string();
+        let at = Circumstances { host, client_id: "", api: route, now_ms: self.clock.now_ms() };
+        access.record(self, &Action::new(principal, operation, resource), &rule, at);
+        access.is_dry_run() && operation != Operation::All
+    }
+}

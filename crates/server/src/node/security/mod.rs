@@ -1,0 +1,19 @@
+//! Authentication, authorization and TLS with this node's configuration and metadata. The mechanisms are in
+//! `klamm_security`.
+
+pub(crate) mod access;
+pub mod authenticator;
+mod authorization;
+pub(crate) mod authorizer;
+pub(crate) mod bearer;
+pub mod certificates;
+pub mod grants;
+pub mod listener;
+mod login_pool;
+pub(crate) mod logins;
+pub mod outbound;
+pub mod protection;
+pub mod reload;
+pub mod settings;
+pub mod token_keys;
+mod users;

@@ -1,0 +1,57 @@
+//! Logs the effective protection of each listener at startup.
+
+use std::net::SocketAddr;
+
+use super::access::Access;
+use klamm_config::listener::{Listener, SecurityProtocol};
+use klamm_security::sasl::Mechanism;
+use klamm_security::tls::ClientAuth;
+
+/// Protection that a bound listener enforces. The configuration may differ, as not all stored values apply.
+pub struct Protection<'a> {
+    pub listener: &'a Listener,
+    pub address: SocketAddr,
+    pub mechanisms: &'a [Mechanism],
+    pub client_auth: ClientAuth,
+}
+
+impl Protection<'_> {
+    fn authenticates(&self) -> bool {
+        !self.mechanisms.is_empty() || self.client_auth == ClientAuth::Required
+    }
+}
+
+/// Logs one line for each listener, and warns of those that leave a secured broker open.
+pub fn log(access: Option<&Access>, protections: &[Protection<'_>]) {
+    let acls = match access.map(Access::is_dry_run) {
+        None => "off",
+        Some(true) => "dry-run",
+        Some(false) => "enforced",
+    };
+    for protection @ Protection { listener, address, .. } in protections {
+        let name = &listener.name;
+        let mechanisms: Vec<_> = protection.mechanisms.iter().map(|mechanism| mechanism.name()).collect();
+        let mechanisms = Some(mechanisms.join(",")).filter(|list| !list.is_empty());
+        let client_certificates = protection.client_auth.name();
+        klamm_base::info!(
+            listener = %name,
+            %address,
+            protocol = %listener.protocol.name(),
+            mechanisms = %mechanisms.as_deref().unwrap_or("none"),
+            %client_certificates,
+            %acls,
+            "listener security"
+        );
+        if protection.authenticates() || address.ip().to_canonical().is_loopback() {
+            continue;
+        }
+        let is_plaintext = |listener: &Listener| listener.protocol == SecurityProtocol::Plaintext;
+        let has_stronger = protections.iter().any(Protection::authenticates)
+            || is_plaintext(listener) && protections.iter().any(|other| !is_plaintext(other.listener));
+        if has_stronger {
+            klamm_base::warn!(listener = %name, %address, %acls, "listener accepts unauthenticated connections from the network, next to secured listeners");
+        } else if acls != "enforced" {
+            klamm_base::info!(listener = %name, %address, "listener is open to anyone who can reach it");
+        }
+    }
+}
