@@ -53,3 +53,13 @@ impl Lab {
         self.0.find_snapshot(name)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Weak;
+
+    #[test]
+    fn a_weak_cluster_implements_events() {
+        let _: &dyn crate::faults::Events = &Weak::<super::VirtualCluster>::new();
+    }
+}

@@ -29,6 +29,9 @@ const UNNAMED: &str = "_";
 /// The one function that `main.rs` calls. It has to be public, and is not promised.
 const ENTRY_POINT: &str = "klamm::cli::main ";
 
+/// Listed line that a blanket implementation provides. A test in `src/released/lab.rs` lets the compiler check it.
+const FROM_BLANKET_IMPL: &str = "klamm::faults::Events impl Events for Weak<VirtualCluster>";
+
 struct RustApi {
     /// Lines of everything that users can reach.
     lines: BTreeSet<String>,
@@ -56,7 +59,8 @@ impl RustApi {
 
 #[test]
 fn docs_the_rust_api_matches_its_list() {
-    let api = rust_api(&root().join("src"));
+    let mut api = rust_api(&root().join("src"));
+    api.aliases.insert(FROM_BLANKET_IMPL.to_owned());
     let embedded = api.lines.iter().filter(|line| is_embedded(line)).cloned().collect();
     promise::check("promise-rust.txt", &embedded, &(&api.lines | &api.aliases));
     let listed = read("checks/docs/promise-rust.txt").lines().map(str::to_owned).collect();

@@ -13,7 +13,6 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::events::ClusterEvents;
 use super::readers::Readers;
 use super::registry::Endpoint;
 use super::snapshots::{ClusterSnapshot, STOPPED_AT};
@@ -243,7 +242,7 @@ impl VirtualCluster {
             producers_before_stop: Mutex::default(),
             known: Mutex::default(),
         });
-        cluster.faults.set_events(Some(Arc::new(ClusterEvents(Arc::downgrade(&cluster)))));
+        cluster.faults.set_events(Some(Arc::new(Arc::downgrade(&cluster))));
         cluster
     }
 
@@ -308,7 +307,7 @@ impl VirtualCluster {
             producers_before_stop: Mutex::default(),
             known: Mutex::default(),
         });
-        cluster.faults.set_events(Some(Arc::new(ClusterEvents(Arc::downgrade(&cluster)))));
+        cluster.faults.set_events(Some(Arc::new(Arc::downgrade(&cluster))));
         let prepared = async {
             if plan.from.is_some() {
                 cluster.end_transactions().await?;

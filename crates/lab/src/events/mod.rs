@@ -2,7 +2,7 @@
 
 mod check;
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -23,7 +23,7 @@ use klamm_client::groups;
 use klamm_client::reader::Extent;
 use klamm_metadata::ConfigResource;
 use klamm_protocol::messages::StreamsGroupHeartbeatRequest;
-use klamm_server::faults::Events;
+use klamm_server::faults::EventTarget;
 use klamm_server::faults::rule::{Event, duration};
 
 /// Timeout for compacting one replica.
@@ -73,15 +73,9 @@ async fn leave(cluster: &Cluster, group: &str, kind: Kind, member: &str) -> Resu
     }
 }
 
-/// Runs the events that rules trigger. The reference is weak, because the cluster owns its rules.
-pub(super) struct ClusterEvents(pub(super) Weak<VirtualCluster>);
-
-impl Events for ClusterEvents {
-    fn run(&self, event: Event) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async move {
-            let cluster = self.0.upgrade().ok_or("the cluster is gone")?;
-            cluster.run_event(&event).await
-        })
+impl EventTarget for VirtualCluster {
+    fn trigger(self: Arc<Self>, event: Event) -> BoxFuture<'static, Result<(), String>> {
+        Box::pin(async move { self.run_event(&event).await })
     }
 }
 

@@ -16,7 +16,7 @@ pub mod rule;
 pub mod rules;
 mod scope;
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
@@ -43,6 +43,18 @@ pub(crate) fn is_of_node(client: &str) -> bool {
 pub trait Events: Send + Sync {
     /// Runs the event to completion.
     fn run(&self, event: Event) -> BoxFuture<'_, Result<(), String>>;
+}
+
+/// Cluster that owns its [`Faults`], which therefore reach it through a weak reference.
+pub trait EventTarget: Send + Sync {
+    /// Runs the event to completion.
+    fn trigger(self: Arc<Self>, event: Event) -> BoxFuture<'static, Result<(), String>>;
+}
+
+impl<T: EventTarget> Events for Weak<T> {
+    fn run(&self, event: Event) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move { self.upgrade().ok_or("the cluster is gone")?.trigger(event).await })
+    }
 }
 
 /// Fault injection state, shared by all brokers of a cluster.
