@@ -61,8 +61,8 @@ async fn removes_what_the_options_stored_and_nothing_else() {
     requests::delete_acls(&broker.handles, &[acls("a: read again").remove(0).into()], 0).await.unwrap();
     requests::create_acls(&broker.handles, &acls("a: read again, read tool"), 0).await.unwrap();
     broker.shutdown().await;
-    // Naming an administrator's entry for a while does not make it one of the options.
-    start(path, &["kept", "tool"], "a: read kept, read tool", &[]).await.shutdown().await;
+    // Naming an administrator's ACL for a while does not make it one of the options.
+    start(path, &["kept"], "a: read kept, read tool", &[]).await.shutdown().await;
     let (users, resources) = stored(start(path, &["kept"], "a: read kept", &[]).await).await;
     assert_eq!((users.as_str(), resources.as_str()), ("kept tool", "again kept tool"));
 }

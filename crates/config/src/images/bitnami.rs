@@ -301,10 +301,15 @@ fn sasl(draft: &mut Draft, variables: &mut Variables) -> Result<&'static str, Co
         java_security::apply_file(draft, path, "kafka_jaas.conf")?;
     }
     let has_file = file.is_some() || named.is_some();
+    let mut logins = Vec::new();
     for channel in &channels {
-        for mechanism in draft.mechanisms(channel).into_iter().filter(|mechanism| mechanism.has_passwords()) {
-            add_users(draft, variables, channel, mechanism, has_file)?;
-        }
+        let mechanisms = draft.mechanisms(channel).into_iter().filter(|mechanism| mechanism.has_passwords());
+        logins.extend(mechanisms.map(|mechanism| (channel, mechanism)));
+    }
+    // PLAIN comes last, as it needs to know the stored users.
+    logins.sort_by_key(|(_, mechanism)| *mechanism == Mechanism::Plain);
+    for (channel, mechanism) in logins {
+        add_users(draft, variables, channel, mechanism, has_file)?;
     }
     Ok(
         "no listener takes its users from there: it needs PLAIN or SCRAM, and no sasl.jaas.config or JAAS file",
@@ -349,6 +354,8 @@ fn add_users(
         users.push((user, password));
     }
     if is_plain {
+        // PLAIN accepts stored users, and a copy here would outlive a password change. Nodes log in before any is stored.
+        users.retain(|user| options.get("username") == Some(&user.0) || !draft.users.contains(user));
         options.extend(users.into_iter().map(|(user, password)| (format!("user_{user}"), password)));
     } else {
         for (user, password) in users {

@@ -95,13 +95,23 @@ fn bitnami_users_go_to_the_listeners_of_their_role() {
     ];
     let draft = files.bitnami(SASL, &[NODE_USERS, clients].concat()).expect("valid settings");
     let options = |name| draft.login_options(name, Mechanism::Plain).expect(name);
-    assert_eq!(options("CLIENT"), "user_a@h=x\"y user_b=z");
-    assert_eq!(options("INTERNAL"), "password=b user_a@h=x\"y user_b=z user_broker=b username=broker");
+    assert_eq!(draft.login_options("CLIENT", Mechanism::Plain), None, "PLAIN uses the stored users");
+    assert_eq!(options("INTERNAL"), "password=b user_broker=b username=broker");
     assert_eq!(options("CONTROLLER"), "password=c user_controller_user=c username=controller_user");
     assert_eq!(draft.get("sasl.enabled.mechanisms"), Some("PLAIN,SCRAM-SHA-256,SCRAM-SHA-512"));
     assert_eq!(draft.get("listener.name.controller.sasl.enabled.mechanisms"), Some("PLAIN"));
     assert_eq!(draft.users, [("a@h".to_owned(), "x\"y".to_owned()), ("b".to_owned(), "z".to_owned())]);
     assert_eq!(draft.warnings, [""; 0]);
+}
+
+#[test]
+fn without_scram_bitnamis_clients_are_in_the_login_module() {
+    let clients = [("KAFKA_CLIENT_USERS", "a@h, b"), ("KAFKA_CLIENT_PASSWORDS", "x\"y;z")];
+    let lines = format!("{SASL}sasl.enabled.mechanisms=PLAIN");
+    let draft =
+        Files::new(&[]).bitnami(&lines, &[&NODE_USERS[..], &clients].concat()).expect("valid settings");
+    assert_eq!(draft.login_options("CLIENT", Mechanism::Plain).as_deref(), Some("user_a@h=x\"y user_b=z"));
+    assert!(draft.users.is_empty());
 }
 
 #[test]

@@ -78,7 +78,7 @@ fn alter_one(
     let own = (!effects.is_void).then(|| requested(context, user.clone(), hash, new.as_ref())).transpose()?;
     let other = effects.removed.map(|other| removal(user.clone(), other));
     let entry = |(key, value)| Record::from(config_record(&ConfigResource::cluster(), key, Some(value)));
-    Ok(own.into_iter().chain(other).chain(effects.entries.into_iter().map(entry)).collect())
+    Ok(own.into_iter().chain(other).chain(effects.ended.map(entry)).collect())
 }
 
 fn removal(name: String, hash: Hash) -> Record {

@@ -5,7 +5,7 @@
 //! Its value identifies a credential's salt or an ACL's id, so that one which an administrator has replaced is not
 //! mistaken for it.
 //!
-//! Claims to credentials stem from earlier releases. A user's [`History`](super::History) begins with them.
+//! Claims to credentials stem from earlier releases. A user's [`History`](super::History) reads them.
 
 use std::collections::BTreeMap;
 

@@ -1,11 +1,12 @@
 //! What the options of the nodes (`--user`, `--users-file` and `--allow`) have granted, in internal keys of the cluster's
 //! configuration. Snapshots and backups keep these keys, and a node's disk plays no part.
 //!
-//! A password has several writers: the options of each node, and the API. So options count as edits, not as a state to
-//! restore. The [`History`] of a user numbers the edits, and has the one that each node's options have reached. From
-//! that, a [`Start`] tells a new edit from options that are unchanged or merely catch up. A change through the API
-//! overrides all edits so far, and revokes the password that it replaces. Where options may be stale, they can take
-//! access away, but not give it back.
+//! A password has several writers: the options of each node, and the API. Three rules decide between them:
+//!
+//! 1. A node acts on a user only if its options have changed since its last start.
+//! 2. A password that the user had before may come from a stale file. It applies only as a rollback on which all
+//!    nodes agree, and a rollback undoes no change of the API.
+//! 3. While options name a user, replacing or deleting one credential through the API removes the other.
 
 pub(crate) mod api;
 pub mod claims;
@@ -21,7 +22,7 @@ use klamm_base::types::NodeId;
 use klamm_security::sasl::scram::{Hash, ITERATIONS_MIN};
 
 pub use history::{History, users};
-pub use start::{Outcome, Password, Start, Step};
+pub use start::{Outcome, Password, Start};
 
 /// Number of iterations of the credentials and verifiers of options.
 pub const ITERATIONS: NonZeroU32 = NonZeroU32::new(ITERATIONS_MIN).unwrap();

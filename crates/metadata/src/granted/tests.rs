@@ -30,6 +30,16 @@ impl Password for char {
     }
 }
 
+/// Request to the controller.
+#[derive(Clone)]
+enum Step {
+    Record((String, String)),
+    Alter(CredentialChange),
+}
+
+/// Start that is under way, with its remaining steps in reverse order. It has an outcome once it has decided.
+struct Running(Option<Start<char>>, Vec<Step>, Option<Outcome>);
+
 struct World {
     controller: Model,
     salts: u128,
@@ -114,27 +124,47 @@ impl World {
         }
     }
 
-    fn begin(&mut self, node: NodeId, password: Option<char>) -> Start<char> {
+    fn begin(&mut self, node: NodeId, password: Option<char>, has_users: bool) -> Running {
         let salt = self.salt();
-        Start::new(&self.controller.image, self.history(), (node, true), password, salt).unwrap()
+        let start = Start::new(&self.controller.image, self.history(), (node, has_users), password, salt);
+        let steps = start.iter().filter_map(Start::given).map(Step::Record).collect();
+        Running(start, steps, None)
     }
 
-    /// Takes at most this many steps, and returns the next one.
-    fn advance(&mut self, start: &Start<char>, steps: usize) -> Option<Step> {
-        for _ in 0..steps {
-            self.send(start.next(&self.history())?);
+    /// Sends one request or decides. Returns false if the start has ended.
+    fn advance(&mut self, Running(start, steps, outcome): &mut Running) -> bool {
+        if let Some(step) = steps.pop() {
+            assert!(matches!(self.send(step), None | Some(ErrorCode::ResourceNotFound)));
+            return true;
         }
-        start.next(&self.history())
+        let Some(start) = start.take() else { return false };
+        let (changes, result) = start.changes(&self.controller.image, &self.history());
+        steps.extend(changes.into_iter().map(Step::Alter).chain(start.applied().map(Step::Record)).rev());
+        *outcome = Some(result);
+        true
     }
 
-    fn finish(&mut self, start: &Start<char>) -> Outcome {
-        assert!(self.advance(start, 8).is_none(), "the start does not end");
-        start.outcome(&self.history())
+    fn finish(&mut self, mut start: Running) -> Outcome {
+        while self.advance(&mut start) {}
+        start.2.unwrap_or(Outcome::Unchanged)
     }
 
     fn start(&mut self, node: NodeId, password: Option<char>) -> Outcome {
-        let start = self.begin(node, password);
-        self.finish(&start)
+        let start = self.begin(node, password, true);
+        self.finish(start)
+    }
+
+    fn start_without_users(&mut self, node: NodeId) -> Outcome {
+        let start = self.begin(node, None, false);
+        self.finish(start)
+    }
+
+    fn after(starts: &[(NodeId, Option<char>)]) -> Self {
+        let mut world = Self::new();
+        for (node, password) in starts {
+            world.start(*node, *password);
+        }
+        world
     }
 
     fn logins(&self) -> Logins {
@@ -159,12 +189,9 @@ enum Event {
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Operator {
     files: BTreeMap<NodeId, Option<char>>,
-    /// The versions of the file that have been applied, and the latest of them.
-    applied: BTreeSet<Option<char>>,
-    latest: Option<char>,
-    revoked: BTreeSet<char>,
+    /// The passwords that files have had.
+    known: BTreeSet<char>,
     logins: Logins,
-    is_api_user: bool,
 }
 
 impl Operator {
@@ -179,23 +206,18 @@ impl Operator {
     fn perform(&mut self, world: &mut World, event: Event) {
         match event {
             Event::Start(node, password) => {
-                let has_changed = self.files.get(&node).is_some_and(|before| *before != password);
-                let is_new = !self.applied.contains(&password);
-                if password.is_some() || has_changed || !is_new {
+                let last = self.files.get(&node).copied();
+                if password != last.flatten() {
                     self.files.insert(node, password);
-                }
-                let is_unanimous = self.files.values().all(|other| *other == password);
-                let applies = match password {
-                    None => has_changed,
-                    Some(password) => {
-                        is_new || has_changed && is_unanimous && !self.revoked.contains(&password)
-                    }
-                };
-                if applies && password != self.latest {
-                    self.applied.insert(password);
-                    self.latest = password;
-                    if password.is_some() || !self.is_api_user {
-                        (self.logins, self.is_api_user) = ([password; 2], false);
+                    let stems_from_files = match self.logins {
+                        [None, None] => last == Some(None),
+                        [first, _] => {
+                            last.is_some() && first.is_some_and(|first| self.known.contains(&first))
+                        }
+                    };
+                    let is_rollback = stems_from_files && self.files.values().all(|other| *other == password);
+                    if password.is_none_or(|password| self.known.insert(password)) || is_rollback {
+                        self.logins = [password; 2];
                     }
                 }
                 let is_outdated = password.is_some() && !self.logins.contains(&password);
@@ -203,9 +225,7 @@ impl Operator {
             }
             Event::Api(hash, password) => {
                 let index = usize::from(hash == Sha512);
-                self.is_api_user |= password.is_some() && self.logins == [None; 2];
-                if !self.is_api_user && self.logins[index].is_some() {
-                    self.revoked.extend(self.logins[index].filter(|password| *password < 'x'));
+                if self.files.values().any(Option::is_some) && self.logins[index].is_some() {
                     self.logins = [None; 2];
                 }
                 self.logins[index] = password;
@@ -215,66 +235,58 @@ impl Operator {
     }
 }
 
-/// Tries all orders of events. Those that differ only in their salts are continued once.
-fn explore(mut world: World, first: &[Event], depth: usize) {
-    let operator = Operator {
-        files: [(1, Some('a')), (2, Some('a'))].into(),
-        applied: [Some('a')].into(),
-        latest: Some('a'),
-        revoked: BTreeSet::new(),
-        logins: [Some('a'); 2],
-        is_api_user: false,
-    };
-    let mut seen = BTreeSet::new();
-    let mut level = vec![(world.controller.image.clone(), operator, Vec::new())];
-    for _ in 0..depth {
-        for (image, operator, path) in std::mem::take(&mut level) {
-            for event in if path.is_empty() { first.to_vec() } else { Operator::events() } {
+/// Tries all orders of events, until they reach no new state of the rules.
+#[test]
+fn the_latest_deliberate_change_wins_in_every_order() {
+    for mut world in [World::new(), World::released()] {
+        let mut operator = Operator::default();
+        for node in [1, 2] {
+            operator.perform(&mut world, Event::Start(node, Some('a')));
+        }
+        let mut seen = BTreeSet::new();
+        let mut open = vec![(world.controller.image.clone(), operator, Vec::new())];
+        while let Some((image, operator, path)) = open.pop() {
+            for event in Operator::events() {
                 let (mut operator, path) = (operator.clone(), [&path[..], &[event]].concat());
                 world.controller.image = image.clone();
                 operator.perform(&mut world, event);
                 assert_eq!(world.logins(), operator.logins, "{path:?}");
-                let History { edits, positions, .. } = world.history();
-                let edits: Vec<_> =
-                    edits.iter().map(|(at, edit)| (at, edit.owner, edit.is_pending)).collect();
-                if seen.insert((operator.clone(), positions, format!("{edits:?}"))) {
-                    level.push((world.controller.image.clone(), operator, path));
+                if seen.insert(operator.clone()) {
+                    open.insert(0, (world.controller.image.clone(), operator, path));
                 }
             }
         }
+        assert!(seen.len() > 200, "only {} states", seen.len());
     }
-    assert!(seen.len() > 500, "only {} states", seen.len());
 }
 
 #[test]
-fn the_latest_deliberate_change_wins_in_every_order() {
-    let mut world = World::new();
-    assert_eq!(world.start(1, Some('a')), Outcome::Added);
-    explore(world, &[Event::Start(2, Some('a'))], 6);
+fn an_edit_applies_together_with_an_upgrade() {
+    for password in [Some('b'), None] {
+        let mut world = World::released();
+        for (node, given) in [(1, password), (2, Some('a')), (3, Some('a')), (2, password)] {
+            world.start(node, given);
+            assert_eq!(world.logins(), [password; 2]);
+        }
+    }
 }
 
 #[test]
-fn the_latest_deliberate_change_wins_in_every_order_of_an_upgrade() {
-    let first = [
-        Event::Start(1, Some('a')),
-        Event::Start(3, Some('a')),
-        Event::Start(1, Some('b')),
-        Event::Start(1, None),
-    ];
-    explore(World::released(), &first, 5);
-}
-
-#[test]
-fn an_upgrade_keeps_and_completes_what_the_api_changed_before_it() {
+fn an_upgrade_keeps_what_the_api_changed_before_it() {
     let changes = [None, Some(None), Some(Some('x'))];
     for pair in changes.into_iter().flat_map(|one| changes.map(|other| [one, other])).skip(1) {
         let mut world = World::released();
         for (hash, change) in HASHES.into_iter().zip(pair) {
             change.into_iter().for_each(|password| world.api_as_released(hash, password));
         }
+        let logins = pair.map(|change| change.unwrap_or(Some('a')));
+        let outcome = match (logins.contains(&Some('a')), logins.contains(&Some('x'))) {
+            (true, true) => Outcome::Mixed,
+            (true, false) => Outcome::Unchanged,
+            (false, _) => Outcome::Outdated,
+        };
         for node in [1, 3, 2, 1] {
-            assert_eq!(world.start(node, Some('a')), Outcome::Outdated, "{pair:?}");
-            assert_eq!(world.logins(), pair.map(Option::flatten), "{pair:?}");
+            assert_eq!((world.start(node, Some('a')), world.logins()), (outcome, logins), "{pair:?}");
         }
         let upgraded = world.controller.image.clone();
         for password in [Some('b'), None] {
@@ -295,62 +307,80 @@ fn a_node_that_missed_an_edit_under_an_earlier_release_does_not_undo_it() {
     }
 }
 
+type Starts = &'static [(NodeId, Option<char>)];
+const TWO: Starts = &[(1, Some('a')), (2, Some('a'))];
+/// An addition, a change, a removal and the rollbacks of the last two, each with the starts before it.
+const EDITS: [(Starts, Option<char>); 5] = [
+    (&[], Some('a')),
+    (TWO, Some('b')),
+    (TWO, None),
+    (&[(1, Some('a')), (2, Some('a')), (1, Some('b')), (2, Some('b'))], Some('a')),
+    (&[(1, Some('a')), (2, Some('a')), (1, None), (2, None)], Some('a')),
+];
+/// Number of steps of the longest start.
+const STEPS: usize = 5;
+
 #[test]
-fn a_start_that_crashes_or_is_overtaken_at_any_step_loses_no_change() {
-    for (password, steps) in
-        [None, Some('b')].into_iter().flat_map(|new| (1..=4).map(move |steps| (new, steps)))
+fn a_start_that_crashes_at_any_step_is_completed_or_undone_by_the_next() {
+    for ((starts, password), steps) in
+        EDITS.into_iter().flat_map(|edit| (0..=STEPS).map(move |at| (edit, at)))
     {
-        let interrupted = || {
-            let mut world = World::new();
-            world.start(1, Some('a'));
-            world.start(2, Some('a'));
-            let start = world.begin(1, password);
-            // A deletion has no salt by which the controller could tell that it is late.
-            let in_flight = world.advance(&start, steps).filter(|_| password.is_some());
-            (world, in_flight)
-        };
-        for node in 1..=3 {
-            let (mut world, _) = interrupted();
-            world.start(node, password);
-            assert_eq!(world.logins(), [password; 2], "{steps} steps, node {node}");
-        }
-        for (event, expected) in [
-            (Event::Api(Sha256, Some('x')), [Some('x'), None]),
-            (Event::Api(Sha512, Some('x')), [None, Some('x')]),
-            (Event::Api(Sha256, None), [None; 2]),
-            (Event::Api(Sha512, None), [None; 2]),
-            (Event::Start(2, Some('c')), [Some('c'); 2]),
-        ] {
-            let (mut world, in_flight) = interrupted();
-            Operator::default().perform(&mut world, event);
-            assert_eq!(in_flight.and_then(|step| world.send(step)), None);
-            world.start(1, password);
-            assert_eq!(world.logins(), expected, "{password:?}, {steps} steps, {event:?}");
+        let starts: Vec<_> = starts.iter().copied().filter(|(node, _)| *node == 1).collect();
+        for next in [password, Some('a'), Some('c'), None] {
+            let mut world = World::after(&starts);
+            let mut start = world.begin(1, password, true);
+            for _ in 0..steps {
+                world.advance(&mut start);
+            }
+            world.start(1, next);
+            assert_eq!(world.logins(), [next; 2], "{starts:?}, {steps} steps of {password:?}");
         }
     }
 }
 
 #[test]
-fn nodes_that_start_together_agree_on_one_password() {
-    let mut world = World::new();
-    let empty = world.controller.image.clone();
-    for (second, schedule) in
-        ['a', 'b'].into_iter().flat_map(|second| (0..256).map(move |bits| (second, bits)))
-    {
-        world.controller.image = empty.clone();
-        let starts = [world.begin(1, Some('a')), world.begin(2, Some(second))];
-        let mut in_flight = starts.each_ref().map(|start| start.next(&world.history()));
-        for turn in (0..8).map(|bit| (schedule >> bit) & 1_usize).chain([0, 1].repeat(6)) {
-            let Some(step) = in_flight[turn].take() else { continue };
-            assert_eq!(world.send(step), None);
-            in_flight[turn] = starts[turn].next(&world.history());
-            if in_flight[turn].is_none() && second == 'a' {
-                assert_eq!(world.logins(), [Some('a'); 2], "a node is ready too early in {schedule:b}");
+fn nodes_that_start_together_apply_their_edit_in_every_interleaving() {
+    for (starts, password) in EDITS {
+        let mut world = World::after(starts);
+        let before = world.controller.image.clone();
+        for schedule in (0..1_usize << (2 * STEPS)).filter(|bits| bits.count_ones() as usize == STEPS) {
+            world.controller.image = before.clone();
+            let mut running = [1, 2].map(|node| world.begin(node, password, true));
+            for turn in 0..2 * STEPS {
+                world.advance(&mut running[(schedule >> turn) & 1]);
+                let is_ready = |Running(_, steps, outcome): &Running| {
+                    steps.is_empty() && outcome.is_some_and(|outcome| outcome != Outcome::Outdated)
+                };
+                if running.iter().any(is_ready) || turn + 1 == 2 * STEPS {
+                    assert_eq!(world.logins(), [password; 2], "{starts:?}, {schedule:b}, turn {turn}");
+                }
             }
         }
-        assert!(in_flight.iter().all(Option::is_none));
-        assert_eq!(world.logins(), [Some(second); 2], "{schedule:b}");
     }
+}
+
+#[test]
+fn a_start_without_any_user_changes_nothing_that_the_file_cannot_restore() {
+    for change in [None, Some(None), Some(Some('a')), Some(Some('x'))] {
+        let mut world = World::after(TWO);
+        if let Some(password) = change {
+            world.api(Sha512, password);
+        }
+        let logins = world.logins();
+        assert_eq!(world.start_without_users(1) == Outcome::Removed, change.is_none());
+        world.start(1, Some('a'));
+        assert_eq!(world.logins(), logins, "{change:?}");
+    }
+}
+
+#[test]
+fn unchanged_options_do_not_apply_after_any_number_of_changes() {
+    let mut world = World::after(TWO);
+    for _ in 0..100 {
+        world.api(Sha512, Some('x'));
+    }
+    assert_eq!(world.history().ended.len(), 64);
+    assert_eq!([1, 3].map(|node| world.start(node, Some('a'))), [Outcome::Outdated; 2]);
 }
 
 #[test]
@@ -360,9 +390,7 @@ fn a_restored_cluster_removes_a_user_whom_only_former_members_named() {
     for mut world in [current, World::released()] {
         assert_eq!(world.start(3, None), Outcome::Unchanged);
         world.controller.image.brokers.clear();
-        assert!(
-            Start::<char>::new(&world.controller.image, world.history(), (3, false), None, [0; 16]).is_none()
-        );
+        assert_eq!(world.start_without_users(3), Outcome::Unchanged);
         assert_eq!(world.start(3, None), Outcome::Removed);
         assert_eq!(world.start(1, Some('a')), Outcome::Outdated);
     }
@@ -373,6 +401,7 @@ fn only_a_user_of_the_options_can_lose_a_mechanism_twice() {
     let mut world = World::new();
     world.start(1, Some('a'));
     assert_eq!(HASHES.map(|hash| world.api(hash, None)), [None; 2]);
+    world.start(1, None);
     world.api(Sha256, Some('x'));
     assert_eq!(world.api(Sha512, None), Some(ErrorCode::ResourceNotFound));
 }
@@ -427,20 +456,6 @@ fn a_password_that_the_api_has_set_again_is_not_revoked() {
 }
 
 #[test]
-fn nodes_that_go_back_together_restore_the_password() {
-    let mut world = World::new();
-    for (node, password) in [(1, 'a'), (2, 'a'), (1, 'b'), (2, 'b')] {
-        world.start(node, Some(password));
-    }
-    let starts = [1, 2].map(|node| world.begin(node, Some('a')));
-    for step in starts.each_ref().map(|start| start.next(&world.history()).unwrap()) {
-        world.send(step);
-    }
-    assert_eq!(starts.map(|start| world.finish(&start)), [Outcome::Replaced; 2]);
-    assert_eq!(world.logins(), [Some('a'); 2]);
-}
-
-#[test]
 fn the_stored_keys_never_change() {
     let mut world = World::new();
     for (node, password) in [(1, Some('a')), (2, Some('a')), (1, None)] {
@@ -449,10 +464,8 @@ fn the_stored_keys_never_change() {
     let values = world.controller.image.config(&ConfigResource::cluster()).unwrap();
     let value = |rest| values[&format!("klamm.granted.user.Ym9i.{rest}")].as_str();
     // The digest is from Python's hmac and hashlib.
-    assert_eq!(
-        value("edit.1.1"),
-        "done,options,AAAAAAAAAAAAAAAAAAAAAQ,1,AAAAAAAAAAAAAAAAAAAAAQ,4096,k-2dnJP5UXT_3BoRrubA0A"
-    );
-    assert_eq!(value("edit.2.1"), "done,options,AAAAAAAAAAAAAAAAAAAAAw");
-    assert_eq!(value("node.2"), "1.1,1");
+    let verifier = "1,AAAAAAAAAAAAAAAAAAAAAQ,4096,k-2dnJP5UXT_3BoRrubA0A";
+    assert_eq!(["given.2", "applied.2"].map(value), [verifier; 2]);
+    assert_eq!(["given.1", "applied.1"].map(value), ["1,AAAAAAAAAAAAAAAAAAAAAQ,4096,"; 2]);
+    assert!(value("ended").starts_with(&format!("{verifier};2,")));
 }

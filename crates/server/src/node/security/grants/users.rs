@@ -9,8 +9,9 @@ use crate::node::BrokerHandles;
 use klamm_base::types::NodeId;
 use klamm_config::ConfigError;
 use klamm_config::dynamic::ConfigOp;
+use klamm_metadata::command::CredentialChange;
 use klamm_metadata::granted::claims::Claims;
-use klamm_metadata::granted::{self, History, Outcome, Password, Start, Step};
+use klamm_metadata::granted::{self, HASHES, History, Outcome, Password, Start};
 use klamm_metadata::{ConfigResource, Image};
 use klamm_security::sasl::scram::Hash;
 
@@ -27,36 +28,55 @@ impl Password for Cached {
     }
 }
 
-/// Step of a user, with the history from which it follows.
-type Planned = (String, History, Step);
-
 /// Applies the edits in the options, and waits until this node's metadata has them.
 pub(super) async fn store(
     handles: &BrokerHandles,
     given: &[(String, String)],
     timeout_ms: i64,
 ) -> Result<(), ConfigError> {
-    let (node, clock) = (handles.node_id, &handles.clock);
-    let mut starts = begin(&handles.metadata.image(), node, given);
-    while !starts.is_empty() {
-        let before = handles.metadata.image();
-        let image = before.clone();
-        let planned = tokio::task::spawn_blocking(move || plan(&image, node, starts));
-        let steps;
-        (starts, steps) = planned.await.map_err(|error| failed(&error))?;
-        let (mut keys, mut credentials) = (Vec::new(), Vec::new());
-        for (_, _, step) in &steps {
-            match step.clone() {
-                Step::Record((key, value)) => keys.push((key, ConfigOp::Set(value))),
-                Step::Alter(change) => credentials.push(change),
-            }
-        }
-        retry(clock, timeout_ms, || requests::alter_state(handles, &keys, timeout_ms)).await?;
-        retry(clock, timeout_ms, || requests::alter_credentials(handles, credentials.clone(), timeout_ms))
-            .await?;
-        wait_until(handles, timeout_ms, |image| has_moved_on(&before, image, node, &steps)).await?;
+    let (node, image, given) = (handles.node_id, handles.metadata.image(), given.to_vec());
+    let starts = hashing(move || begin(&image, node, &given)).await?;
+    if starts.is_empty() {
+        return Ok(());
     }
-    Ok(())
+    let applied = starts.iter().filter_map(Start::applied).collect();
+    let announced = starts.iter().filter_map(Start::given).collect();
+    store_keys(handles, announced, timeout_ms).await?;
+    let before = handles.metadata.image();
+    let image = before.clone();
+    let (changes, outcomes) = hashing(move || decide(&image, node, &starts)).await?;
+    // A request may change a user once.
+    for mechanism in HASHES.map(Hash::code) {
+        let part: Vec<_> = changes.iter().filter(|change| change.mechanism == mechanism).cloned().collect();
+        retry(&handles.clock, timeout_ms, || requests::alter_credentials(handles, part.clone(), timeout_ms))
+            .await?;
+    }
+    let shows = |image: &Image, CredentialChange { user, mechanism, .. }: &CredentialChange| {
+        before.security.credential(*mechanism, user) != image.security.credential(*mechanism, user)
+    };
+    wait_until(handles, timeout_ms, |image| changes.iter().all(|change| shows(image, change))).await?;
+    outcomes.iter().for_each(|(user, outcome)| log(user, *outcome));
+    store_keys(handles, applied, timeout_ms).await
+}
+
+/// Runs work that hashes passwords outside the runtime's threads.
+async fn hashing<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, ConfigError> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| failed(&error))
+}
+
+/// Sets internal keys, and waits until this node's metadata has them.
+async fn store_keys(
+    handles: &BrokerHandles,
+    entries: Vec<(String, String)>,
+    timeout_ms: i64,
+) -> Result<(), ConfigError> {
+    let changes: Vec<_> = entries.iter().cloned().map(|(key, value)| (key, ConfigOp::Set(value))).collect();
+    retry(&handles.clock, timeout_ms, || requests::alter_state(handles, &changes, timeout_ms)).await?;
+    let shows_all = |image: &Image| {
+        let values = image.config(&ConfigResource::cluster());
+        entries.iter().all(|(key, value)| values.and_then(|values| values.get(key)) == Some(value))
+    };
+    wait_until(handles, timeout_ms, shows_all).await
 }
 
 fn begin(image: &Image, node: NodeId, given: &[(String, String)]) -> Vec<Start<Cached>> {
@@ -77,29 +97,18 @@ fn begin(image: &Image, node: NodeId, given: &[(String, String)]) -> Vec<Start<C
     starts.collect()
 }
 
-/// Returns the unfinished starts and their next steps. Hashes passwords.
-fn plan(image: &Image, node: NodeId, mut starts: Vec<Start<Cached>>) -> (Vec<Start<Cached>>, Vec<Planned>) {
-    let (claims, mut steps) = (Claims::of(image, node), Vec::new());
-    starts.retain(|start| {
-        let history = History::of(image, &claims, start.user());
-        let Some(step) = start.next(&history) else {
-            log(start.user(), start.outcome(&history));
-            return false;
-        };
-        steps.push((start.user().to_owned(), history, step));
-        true
-    });
-    (starts, steps)
-}
-
-/// True if the image shows each step, or a change that overtook it.
-fn has_moved_on(before: &Image, image: &Image, node: NodeId, steps: &[Planned]) -> bool {
-    let claims = Claims::of(image, node);
-    let value = |image: &Image, key: &str| image.config(&ConfigResource::cluster())?.get(key).cloned();
-    steps.iter().all(|(user, history, step)| match step {
-        Step::Record((key, _)) => value(before, key) != value(image, key),
-        Step::Alter(_) => *history != History::of(image, &claims, user),
-    })
+fn decide(
+    image: &Image,
+    node: NodeId,
+    starts: &[Start<Cached>],
+) -> (Vec<CredentialChange>, Vec<(String, Outcome)>) {
+    let (claims, mut changes, mut outcomes) = (Claims::of(image, node), Vec::new(), Vec::new());
+    for start in starts {
+        let (own, outcome) = start.changes(image, &History::of(image, &claims, start.user()));
+        changes.extend(own);
+        outcomes.push((start.user().to_owned(), outcome));
+    }
+    (changes, outcomes)
 }
 
 fn log(user: &str, outcome: Outcome) {
@@ -110,6 +119,11 @@ fn log(user: &str, outcome: Outcome) {
             klamm_base::warn!(?user, "replaced the password with that of --user or --users-file")
         }
         Outcome::Removed => klamm_base::info!(?user, "removed user that --user no longer names"),
+        Outcome::Mixed => klamm_base::warn!(
+            ?user,
+            "the two SCRAM mechanisms have different passwords, and that of --user or --users-file is one of them: set the \
+             intended password with kafka-configs, which ends the other"
+        ),
         Outcome::Outdated => klamm_base::warn!(
             ?user,
             "the password of --user or --users-file does not work, as kafka-configs or another node has since changed \
