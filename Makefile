@@ -8,11 +8,6 @@ export KLAMM_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/klamm
 export PATH := $(PATH):$(KLAMM_CACHE)/prometheus/usr/bin
 TARGET_DIR := $(abspath $(or $(CARGO_TARGET_DIR),target))
 
-# A user-provided RocksDB, which scripts/rocksdb.sh checks and cargo links statically.
-ifdef ROCKSDB_LIB_DIR
-export ROCKSDB_STATIC := 1
-endif
-
 # Arguments for klamm: make run ARGS="--topic orders:6"
 ARGS ?=
 # Number of kills in torture-kill.
@@ -50,7 +45,6 @@ SLOTS ?=
 export CARGO_INCREMENTAL ?= 0
 # For `klamm --version`.
 export KLAMM_COMMIT ?= $(shell git rev-parse --short=8 HEAD 2>/dev/null)
-# Tests always select the whole workspace. Another selection would enable other features of the dependencies, and so compile them again.
 CARGO_TEST := cargo test --workspace --locked
 PROTOCOL_TESTS := $(patsubst %,--test %,$(basename $(notdir $(wildcard protocol-tests/tests/*))))
 # Only from the command line: an exported KLAMM_BIN would silently replace the code under test.
@@ -61,22 +55,53 @@ restore_dependencies = @scripts/dependencies.sh restore $(TARGET_DIR) $(1) || ec
 save_dependencies = @scripts/dependencies.sh save $(TARGET_DIR) $(1) || echo "Cannot save the compiled dependencies, see above. Other clones compile them again." >&2
 
 .PHONY: help
-help: ## This list
-	@awk -F ': .*## ' '/^[a-z0-9\/-]+:.* ## / { printf "  make %-19s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
+help:
+	@awk -F ': .*## ' '/^##@ / { printf "%s%s:\n", (groups++ ? "\n" : ""), substr($$0, 5) } \
+	  /^[a-z0-9\/-]+:.* ## / { printf "  make %-19s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
+
+##@ Everyday
 
 .PHONY: run
 run: build ## Build and serve Kafka on 127.0.0.1:9092; installs what the build needs. ARGS="…" are klamm's arguments
 	@exec $(TARGET_DIR)/release/klamm $(ARGS)
 
 .PHONY: build
-build: setup rocksdb ## An optimized binary that compiles quickly: target/release/klamm
+build: setup-tools ## An optimized binary that compiles quickly: target/release/klamm
 	$(call restore_dependencies,release)
-	cargo build --release --locked
+	@scripts/build.sh
 	$(call save_dependencies,release)
+
+.PHONY: setup
+setup: rocksdb ## Prepare the clone for plain cargo and for editors: install build tools and compile RocksDB
+
+.PHONY: quick
+quick: test-build ## Unit and protocol tests with cargo alone, also on macOS
+	$(CARGO_TEST) --lib --bins --examples $(PROTOCOL_TESTS)
 
 .PHONY: test
 test: setup-core test-build ## Unit, protocol, simulation, storage and cluster tests, with kcat and confluent-kafka-python; installs what they need
 	@$(RUNNER) core
+
+.PHONY: test-only
+test-only: setup-core test-build ## Tests by name: TESTS="it::backup::* klamm_log::*". Those outside `make test` need `make setup-test` first
+	@$(RUNNER) $(patsubst %,'%',$(or $(TESTS),$(error name the tests, as in TESTS="it::backup::*")))
+
+.PHONY: lint
+lint: setup-tools ## Check formatting, clippy, documentation and links; warnings are errors
+	$(call restore_dependencies,debug)
+	@scripts/links.sh
+	cargo fmt --all -- --check
+	cargo clippy --workspace --all-targets --locked -- -D warnings
+	@# --all-targets turns on the crates' test-util features. This is the code that a release build compiles.
+	cargo check --locked -p klamm
+	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --document-private-items --locked
+	$(call save_dependencies,debug)
+
+.PHONY: fmt
+fmt: ## Format the code
+	cargo fmt --all
+
+##@ More tests
 
 .PHONY: test-all
 test-all: setup-system setup-core ## `make test`, and the other clients, Apache Kafka, frameworks, object stores, browser, manual and packages
@@ -86,27 +111,6 @@ test-all: setup-system setup-core ## `make test`, and the other clients, Apache 
 .PHONY: test-ecosystem
 test-ecosystem: setup-test test-build ## Only what `make test-all` adds to `make test`
 	@$(RUNNER) ecosystem
-
-.PHONY: test-long
-test-long: setup-test test-build ## Long variants: all frameworks, 200 cluster restarts, the upgrade from the last release and its tests, the static packages, Kubernetes
-	scripts/released-binary.sh
-	KLAMM_FRAMEWORKS=long KLAMM_RESTARTS=200 $(LONG_RUNNER) long 'it::frameworks_*' 'it::cluster_restarts::*'
-
-.PHONY: test-only
-test-only: setup-core test-build ## Tests by name: TESTS="it::backup::* klamm_log::*". Those outside `make test` need `make setup-test` first
-	@$(RUNNER) $(patsubst %,'%',$(or $(TESTS),$(error name the tests, as in TESTS="it::backup::*")))
-
-.PHONY: test-list
-test-list: setup-core test-build ## Print every test with its tier
-	@$(RUNNER) --list
-
-.PHONY: quick
-quick: test-build ## Unit and protocol tests with cargo alone, also on macOS
-	$(CARGO_TEST) --lib --bins --examples $(PROTOCOL_TESTS)
-
-.PHONY: test-ignored
-test-ignored: setup-core test-build ## Check that the tiers and .ci/ignored-tests.txt add up to all tests
-	@$(RUNNER)
 
 .PHONY: test-unit
 test-unit: test-build ## Unit tests and documentation examples
@@ -125,73 +129,28 @@ test-integration: setup-test test-build ## Real clients, clusters, kills and Pro
 test-console: setup-console $(if $(KLAMM_BIN),,test-build) ## The web console in Chromium. KLAMM_BIN=… tests that binary without a build
 	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/console/run
 
-.PHONY: console-screenshots
-console-screenshots: setup-console $(if $(KLAMM_BIN),,test-build) ## Every page of the console in light, dark and 360 px, into target/screenshots
-	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/console/screenshots $(TARGET_DIR)/screenshots
-
-.PHONY: setup-console
-setup-console:
-	@integration/console/setup
-
 .PHONY: test-manual
 test-manual: setup-test test-build ## The examples of README.md and docs/, as they are printed
 	KLAMM_BIN=$(TARGET_DIR)/debug/klamm integration/manual/run -n 3
 
-.PHONY: lint
-lint: setup rocksdb ## Check formatting, clippy, documentation and links; warnings are errors
-	$(call restore_dependencies,debug)
-	@scripts/links.sh
-	cargo fmt --all -- --check
-	cargo clippy --workspace --all-targets --locked -- -D warnings
-	@# --all-targets turns on the crates' test-util features. This is the code that a release build compiles.
-	cargo check --workspace --locked
-	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --document-private-items --locked
-	$(call save_dependencies,debug)
+.PHONY: test-list
+test-list: setup-core test-build ## Print every test with its tier
+	@$(RUNNER) --list
 
-.PHONY: lint-scripts
-lint-scripts: ## Linters and type checkers for the other languages, except in the packages that lint-packages checks
-	@scripts/lint.sh . $(patsubst %,':!packages/%',$(ALL_PACKAGES))
+.PHONY: test-ignored
+test-ignored: setup-core test-build ## Check that the tiers and .ci/ignored-tests.txt add up to all tests
+	@$(RUNNER)
 
-# The fuzz targets are a workspace of their own. libFuzzer is not compiled, as nothing is linked.
-FUZZ_MANIFEST := --manifest-path protocol-tests/.fuzz/Cargo.toml
-.PHONY: lint-fuzz
-lint-fuzz: setup ## Type-check and lint the fuzz targets, with stable Rust
-	CUSTOM_LIBFUZZER_PATH=$(TARGET_DIR)/libfuzzer.a cargo clippy $(FUZZ_MANIFEST) --target-dir $(TARGET_DIR) --all-features --locked -- -D warnings
-	clippy-driver --edition 2024 --emit metadata --out-dir $(TARGET_DIR) -D warnings protocol-tests/fuzz/seeds.rs
-	rustfmt --edition 2024 --check protocol-tests/fuzz/seeds.rs protocol-tests/fuzz/fuzz_targets/*.rs
+.PHONY: setup-test
+setup-test: setup-system setup-core ## Install all clients and tools of `make test-all`
+	@scripts/setup-test.sh ecosystem
 
-.PHONY: licenses
-licenses: ## Check the licenses and sources of the Rust dependencies (cargo-deny)
-	@scripts/deny.sh licenses sources
+##@ Long tests
 
-.PHONY: advisories
-advisories: ## Check the Rust dependencies against the RustSec advisories; needs access to github.com
-	@scripts/deny.sh advisories
-
-.PHONY: fmt
-fmt: ## Format the code
-	cargo fmt --all
-
-.PHONY: check
-check: setup rocksdb ## Check that everything compiles
-	cargo check --workspace --all-targets --locked
-
-# Steps of scripts/check-platforms.sh; all by default.
-STEPS ?=
-.PHONY: check-platforms
-check-platforms: setup ## On Linux: clippy for macOS and Linux on ARM, and link for macOS. STEPS="macos linux link"
-	@scripts/check-platforms.sh $(TARGET_DIR) $(STEPS)
-
-.PHONY: docs
-docs: setup rocksdb ## Update the generated tables of the manual, and add new interfaces to the lists in checks/docs
-	KLAMM_UPDATE_DOCS=1 $(CARGO_TEST) --lib docs_
-
-.PHONY: fuzz
-fuzz: setup ## Fuzz the decoding of requests until stopped, with nightly Rust. FUZZ=security fuzzes logins, FUZZ=schemas the schema formats; FUZZ_ARGS="…" are libFuzzer's arguments
-	cargo +nightly --version >/dev/null 2>&1 || rustup toolchain install nightly --profile minimal
-	cargo fuzz --version >/dev/null 2>&1 || cargo install cargo-fuzz@0.13.2 --locked
-	mkdir -p $(TARGET_DIR) && cd protocol-tests/.fuzz && rustc --edition 2024 -o $(TARGET_DIR)/fuzz-seeds ../fuzz/seeds.rs && $(TARGET_DIR)/fuzz-seeds
-	cd protocol-tests && cargo +nightly fuzz run --fuzz-dir .fuzz --features $(FUZZ) $(FUZZ_FLAGS) $(FUZZ) -- $(FUZZ_ARGS)
+.PHONY: test-long
+test-long: setup-test test-build ## Long variants: all frameworks, 200 cluster restarts, the upgrade from the last release and its tests, the static packages, Kubernetes
+	scripts/released-binary.sh
+	KLAMM_FRAMEWORKS=long KLAMM_RESTARTS=200 $(LONG_RUNNER) long 'it::frameworks_*' 'it::cluster_restarts::*'
 
 # Number of seeds for the simulation, or one seed and one world of crates/sim.
 SEEDS ?= 2000
@@ -201,7 +160,7 @@ WORLD ?=
 sim properties: export CARGO_PROFILE_DIST_LTO := off
 sim properties: export CARGO_PROFILE_DIST_CODEGEN_UNITS := 16
 .PHONY: sim
-sim: setup rocksdb ## Simulate clusters with SEEDS=2000 seeds, every schedule of small quorums, and mutants. WORLD=quorum SEED=7 repeats one with a trace
+sim: setup ## Simulate clusters with SEEDS=2000 seeds, every schedule of small quorums, and mutants. WORLD=quorum SEED=7 repeats one with a trace
 	$(if $(SEED),$(if $(filter quorum replication tiered,$(WORLD)),,$(error SEED needs WORLD=quorum, replication or tiered)))
 	KLAMM_SIM_SEEDS=$(SEEDS) $(if $(SEED),KLAMM_SIM_SEED=$(SEED)) \
 	  cargo test --profile dist --locked -p klamm-sim $(if $(SEED),tests::$(WORLD)_survives) -- --nocapture --test-threads 1
@@ -209,21 +168,8 @@ sim: setup rocksdb ## Simulate clusters with SEEDS=2000 seeds, every schedule of
 # Property tests choose their cases by a seed, which is fixed in `make test`.
 TIMES ?= 100
 .PHONY: properties
-properties: setup rocksdb ## Property tests with a new seed and TIMES=100 times as many cases. SEED=7 repeats a run
+properties: setup ## Property tests with a new seed and TIMES=100 times as many cases. SEED=7 repeats a run
 	KLAMM_PROPERTY_TIMES=$(TIMES) $(if $(SEED),KLAMM_SEED=$(SEED)) cargo test --profile dist --locked --workspace --exclude klamm-sim --lib
-
-.PHONY: torture-kill
-torture-kill: setup-core test-build ## Kill a broker under load KILLS=2000 times and check every acknowledged record
-	KLAMM_KILLS=$(KILLS) $(LONG_RUNNER) 'it::kill::*'
-
-.PHONY: torture
-torture: setup-core test-build ## Inject faults into a cluster under load for MINUTES=10 and check every acknowledged record. KLAMM_SEED=7 repeats the faults of a run
-	KLAMM_TORTURE_MINUTES=$(MINUTES) $(LONG_RUNNER) 'it::cluster_torture::*'
-
-.PHONY: lifetime
-lifetime: setup-core test-build ## Age random clusters under faults and maintenance for MINUTES=10, JOBS=4 at once. SEED=7 [STEPS=1,4] [SHORTEN=1] replays one
-	KLAMM_LIFETIME_MINUTES=$(if $(and $(SEED),$(filter file,$(origin MINUTES))),0,$(MINUTES)) KLAMM_SEED=$(SEED) KLAMM_LIFETIME_JOBS=$(or $(JOBS),4) \
-	  KLAMM_LIFETIME_STEPS=$(STEPS) KLAMM_LIFETIME_SHORTEN=$(SHORTEN) $(LONG_RUNNER) 'it::lifetime::random*'
 
 # Part of the names of the points to sweep, and of the names of the tests.
 POINTS ?= all
@@ -231,6 +177,26 @@ PHASE ?=
 .PHONY: sweep
 sweep: setup-core test-build ## Inject a kill, EIO and ENOSPC at every file operation, and flip a bit in every region of the files. PHASE=flushes POINTS="sync 1"
 	KLAMM_SWEEP="$(POINTS)" $(LONG_RUNNER) $(patsubst %,'it::sweep::*%*',$(or $(PHASE),*))
+
+.PHONY: lifetime
+lifetime: setup-core test-build ## Age random clusters under faults and maintenance for MINUTES=10, JOBS=4 at once. SEED=7 [STEPS=1,4] [SHORTEN=1] replays one
+	KLAMM_LIFETIME_MINUTES=$(if $(and $(SEED),$(filter file,$(origin MINUTES))),0,$(MINUTES)) KLAMM_SEED=$(SEED) KLAMM_LIFETIME_JOBS=$(or $(JOBS),4) \
+	  KLAMM_LIFETIME_STEPS=$(STEPS) KLAMM_LIFETIME_SHORTEN=$(SHORTEN) $(LONG_RUNNER) 'it::lifetime::random*'
+
+.PHONY: torture
+torture: setup-core test-build ## Inject faults into a cluster under load for MINUTES=10 and check every acknowledged record. KLAMM_SEED=7 repeats the faults of a run
+	KLAMM_TORTURE_MINUTES=$(MINUTES) $(LONG_RUNNER) 'it::cluster_torture::*'
+
+.PHONY: torture-kill
+torture-kill: setup-core test-build ## Kill a broker under load KILLS=2000 times and check every acknowledged record
+	KLAMM_KILLS=$(KILLS) $(LONG_RUNNER) 'it::kill::*'
+
+.PHONY: fuzz
+fuzz: setup ## Fuzz the decoding of requests until stopped, with nightly Rust. FUZZ=security fuzzes logins, FUZZ=schemas the schema formats; FUZZ_ARGS="…" are libFuzzer's arguments
+	cargo +nightly --version >/dev/null 2>&1 || rustup toolchain install nightly --profile minimal
+	cargo fuzz --version >/dev/null 2>&1 || cargo install cargo-fuzz@0.13.2 --locked
+	mkdir -p $(TARGET_DIR) && cd protocol-tests/.fuzz && rustc --edition 2024 -o $(TARGET_DIR)/fuzz-seeds ../fuzz/seeds.rs && $(TARGET_DIR)/fuzz-seeds
+	cd protocol-tests && cargo +nightly fuzz run --fuzz-dir .fuzz --features $(FUZZ) $(FUZZ_FLAGS) $(FUZZ) -- $(FUZZ_ARGS)
 
 .PHONY: interop
 interop: setup-core test-build ## Test clusters with nodes of both klamm and Apache Kafka
@@ -244,6 +210,60 @@ migration: setup-core test-build ## Migrate a cluster of Apache Kafka to klamm u
 frameworks: export KLAMM_FRAMEWORKS := long
 frameworks: setup-test test-build ## Test frameworks (Kafka Streams, Kafka Connect, …) for longer than `make test-all`, with more kills
 	$(LONG_RUNNER) 'it::frameworks_*'
+
+.PHONY: lab-repeat
+lab-repeat: $(if $(KLAMM_BIN),,test-build) ## Run the lab's Python and Go tests TIMES=100 times, JOBS=4 at once. ARGS="…" are pytest's arguments
+	KLAMM_BIN=$(abspath $(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm)) integration/lab/repeat $(TIMES) $(or $(JOBS),4) $(ARGS)
+
+##@ Checks and maintenance
+
+.PHONY: check
+check: setup-tools ## Check that everything compiles
+	cargo check --workspace --all-targets --locked
+
+# Steps of scripts/check-platforms.sh; all by default.
+STEPS ?=
+.PHONY: check-platforms
+check-platforms: setup-tools ## On Linux: clippy for macOS and Linux on ARM, and link for macOS. STEPS="macos linux link"
+	@scripts/check-platforms.sh $(TARGET_DIR) $(STEPS)
+
+.PHONY: lint-scripts
+lint-scripts: ## Linters and type checkers for the other languages, except in the packages that lint-packages checks
+	@scripts/lint.sh . $(patsubst %,':!packages/%',$(ALL_PACKAGES))
+
+# The fuzz targets are a workspace of their own. libFuzzer is not compiled, as nothing is linked.
+FUZZ_MANIFEST := --manifest-path protocol-tests/.fuzz/Cargo.toml
+.PHONY: lint-fuzz
+lint-fuzz: setup-tools ## Type-check and lint the fuzz targets, with stable Rust
+	CUSTOM_LIBFUZZER_PATH=$(TARGET_DIR)/libfuzzer.a cargo clippy $(FUZZ_MANIFEST) --target-dir $(TARGET_DIR) --all-features --locked -- -D warnings
+	clippy-driver --edition 2024 --emit metadata --out-dir $(TARGET_DIR) -D warnings protocol-tests/fuzz/seeds.rs
+	rustfmt --edition 2024 --check protocol-tests/fuzz/seeds.rs protocol-tests/fuzz/fuzz_targets/*.rs
+
+.PHONY: lint-packages
+lint-packages: ## Linters and type checkers of the packages' languages
+	$(call package,lint)
+
+.PHONY: licenses
+licenses: ## Check the licenses and sources of the Rust dependencies (cargo-deny)
+	@scripts/deny.sh licenses sources
+
+.PHONY: advisories
+advisories: ## Check the Rust dependencies against the RustSec advisories; needs access to github.com
+	@scripts/deny.sh advisories
+
+.PHONY: docs
+docs: setup ## Update the generated tables of the manual, and add new interfaces to the lists in checks/docs
+	KLAMM_UPDATE_DOCS=1 $(CARGO_TEST) --lib docs_
+
+.PHONY: console-screenshots
+console-screenshots: setup-console $(if $(KLAMM_BIN),,test-build) ## Every page of the console in light, dark and 360 px, into target/screenshots
+	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/console/screenshots $(TARGET_DIR)/screenshots
+
+.PHONY: clean
+clean: ## Remove the build output of this clone; the cache is kept
+	cargo clean
+
+##@ Benchmarks
 
 # Partial runs, and those of another binary, replace neither the committed report nor the rounds of a full run.
 BENCH_PARTIAL := $(ONLY)$(QUICK)$(NO_PEERS)$(KLAMM_BIN)$(DYNAMIC_BIN)$(BASELINE)
@@ -270,10 +290,6 @@ bench-storage: dist/klamm ## Measure write amplification and how disk space is r
 	KLAMM_BIN=$(CURDIR)/dist/klamm cargo run --profile dist --locked -p bench --example bench -- storage --scratch $(TARGET_DIR)/bench \
 	  $(if $(SIZES),--sizes $(SIZES) --report $(TARGET_DIR)/bench/storage-benchmarks.md,--report docs/benchmarks/storage-benchmarks.md)
 
-.PHONY: lab-repeat
-lab-repeat: $(if $(KLAMM_BIN),,test-build) ## Run the lab's Python and Go tests TIMES=100 times, JOBS=4 at once. ARGS="…" are pytest's arguments
-	KLAMM_BIN=$(abspath $(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm)) integration/lab/repeat $(TIMES) $(or $(JOBS),4) $(ARGS)
-
 .PHONY: bench-lab
 bench-lab: dist/klamm ## Measure what clusters of the lab cost, with their snapshots, clocks and seeds
 	KLAMM_BIN=$(CURDIR)/dist/klamm integration/lab/bench
@@ -298,20 +314,18 @@ bench-tiered: dist/klamm setup-test ## Measure CPU and memory of tiered storage 
 bench-backup: dist/klamm setup-core ## Measure a backup, a second one and a restore of 1 GB (or GB), next to copying and hashing the same bytes
 	KLAMM_BIN=$(CURDIR)/dist/klamm python3 -B integration/frameworks/object-stores/bench_backup.py $(or $(GB),1)
 
-.PHONY: setup-bench
-setup-bench:
-	@scripts/setup-bench.sh
-
 # cargo also builds the binary for a benchmark, with the crates' test-util features. It must not replace target/dist/klamm.
 .PHONY: bench-micro
-bench-micro: setup rocksdb ## Micro-benchmarks of the steps of a request (criterion). FILTER="produce" selects by name
+bench-micro: setup ## Micro-benchmarks of the steps of a request (criterion). FILTER="produce" selects by name
 	cargo bench --profile dist --locked --target-dir $(TARGET_DIR)/micro -p klamm --bench request -- $(FILTER)
 
 .PHONY: flame
-flame: setup rocksdb ## Profile klamm with perf under WORKLOAD=produce, consume, requests or latency; writes target/flame
-	cargo build --profile profiling --locked
+flame: setup ## Profile klamm with perf under WORKLOAD=produce, consume, requests or latency; writes target/flame
+	cargo build --profile profiling --locked -p klamm
 	cargo build --profile dist --locked -p bench --example bench
 	FLAME_TARGET=$(TARGET_DIR) scripts/flame.sh $(WORKLOAD) $(SECONDS_OF_LOAD)
+
+##@ Packages
 
 # The programs and packages that users install. A package carries dist/klamm, or the program that KLAMM_BIN names.
 ALL_PACKAGES := python node java debian image helm
@@ -319,46 +333,18 @@ ALL_PACKAGES := python node java debian image helm
 PACKAGES ?= $(filter-out $(if $(filter Darwin,$(shell uname -s)),debian image),$(ALL_PACKAGES))
 package = @set -e; for package in $(PACKAGES); do scripts/package-$$package.sh $(1); done
 
+# Makes dist/klamm out of date when TARGET changes.
+TARGET_STAMP := $(TARGET_DIR)/dist-for-$(or $(TARGET),host)
+$(TARGET_STAMP):
+	@mkdir -p $(TARGET_DIR) && rm -f $(TARGET_DIR)/dist-for-* && touch $@
+
+DIST_INPUTS := Cargo.toml Cargo.lock rust-toolchain.toml .cargo/config.toml packages/binary/nss.c scripts/package-binary.sh scripts/rocksdb.sh
+dist/klamm: $(TARGET_STAMP) $(DIST_INPUTS) $(shell find src crates -type f) | setup ## The fully optimized, static binary of the packages and benchmarks
+	scripts/package-binary.sh $(TARGET_DIR)
+
 .PHONY: packages
 packages: $(if $(KLAMM_BIN),,dist/klamm) ## Everything that users install, into dist/: program, wheel, npm packages, jar, .deb, image, chart. PACKAGES="python node"
 	$(call package,build)
-
-.PHONY: lint-packages
-lint-packages: ## Linters and type checkers of the packages' languages
-	$(call package,lint)
-
-.PHONY: test-packages
-test-packages: packages ## Install each package outside the clone and run its main job
-	$(call package,test)
-
-.PHONY: test-kubernetes
-test-kubernetes: $(if $(KLAMM_BIN),,dist/klamm) ## The Helm chart on a real single-node Kubernetes, under load; needs root. ARGS="…" are pytest's arguments
-	KLAMM_BIN=$(abspath $(or $(KLAMM_BIN),dist/klamm)) integration/kubernetes/run $(TARGET_DIR)/test-logs $(ARGS)
-
-# The Go module carries no program, and integration/tests/it/lab.rs tests it. Without its symbols the program packs much faster.
-.PHONY: test-packages-debug
-test-packages-debug: $(if $(KLAMM_BIN),,test-build) ## test-packages for Python, Node.js and Java with the debug binary, which dist/ has afterwards
-	strip -o $(TARGET_DIR)/klamm-stripped $(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm)
-	$(MAKE) test-packages PACKAGES="python node java" KLAMM_BIN=$(TARGET_DIR)/klamm-stripped
-
-.PHONY: test-spring
-test-spring: $(if $(KLAMM_BIN),,dist/klamm) ## The jars with Spring Boot 3.3 to 4, in Maven and in Gradle 8 or newer. BOOT_VERSIONS="3.5.16"
-	scripts/package-java.sh build
-	scripts/package-java.sh matrix
-
-.PHONY: test-release
-test-release: $(if $(KLAMM_BIN),,test-build) ## Test the GitHub action, and the publishing steps of a release against stand-ins
-	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/release/run test_action.py test_release.py
-
-.PHONY: rehearse-release
-rehearse-release: $(if $(KLAMM_BIN),,test-build) ## Publish a release to registries on loopback, install it by name and run it; needs root. ARGS="…" are pytest's arguments
-	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/release/rehearsal/run $(ARGS)
-
-AARCH64_PACKAGES = $(filter-out helm,$(PACKAGES))
-.PHONY: test-aarch64
-test-aarch64: $(if $(PEER),,build) ## Cross-build the packages for ARM and run their program under qemu, in turns with this machine's program or PEER
-	$(MAKE) packages TARGET=aarch64-unknown-linux-gnu PACKAGES="$(AARCH64_PACKAGES)"
-	PEER=$(abspath $(or $(PEER),$(TARGET_DIR)/release/klamm)) scripts/test-aarch64.sh $(AARCH64_PACKAGES)
 
 IMAGE = $(or $(KLAMM_DIST),dist)/klamm-image
 .PHONY: image-multiarch
@@ -369,44 +355,71 @@ image-multiarch: ## One image for x86-64 and ARM: dist/klamm-image-multiarch.tar
 	cp $(IMAGE).tar $(IMAGE)-linux-x86_64.tar
 	python3 -B scripts/multiarch-image.py $(IMAGE)-multiarch.tar $(IMAGE)-linux-{aarch64,x86_64}.tar
 
-# Makes dist/klamm out of date when TARGET changes.
-TARGET_STAMP := $(TARGET_DIR)/dist-for-$(or $(TARGET),host)
-$(TARGET_STAMP):
-	@mkdir -p $(TARGET_DIR) && rm -f $(TARGET_DIR)/dist-for-* && touch $@
+.PHONY: test-packages
+test-packages: packages ## Install each package outside the clone and run its main job
+	$(call package,test)
 
-DIST_INPUTS := Cargo.toml Cargo.lock rust-toolchain.toml .cargo/config.toml packages/binary/nss.c scripts/package-binary.sh scripts/rocksdb.sh
-dist/klamm: $(TARGET_STAMP) $(DIST_INPUTS) $(shell find src crates -type f) | setup rocksdb ## The fully optimized, static binary of the packages and benchmarks
-	scripts/package-binary.sh $(TARGET_DIR)
+# The Go module carries no program, and integration/tests/it/lab.rs tests it. Without its symbols the program packs much faster.
+.PHONY: test-packages-debug
+test-packages-debug: $(if $(KLAMM_BIN),,test-build) ## test-packages for Python, Node.js and Java with the debug binary, which dist/ has afterwards
+	strip -o $(TARGET_DIR)/klamm-stripped $(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm)
+	$(MAKE) test-packages PACKAGES="python node java" KLAMM_BIN=$(TARGET_DIR)/klamm-stripped
 
-.PHONY: setup
-setup: ## Install missing build tools with apt, or say what to install
+.PHONY: test-kubernetes
+test-kubernetes: $(if $(KLAMM_BIN),,dist/klamm) ## The Helm chart on a real single-node Kubernetes, under load; needs root. ARGS="…" are pytest's arguments
+	KLAMM_BIN=$(abspath $(or $(KLAMM_BIN),dist/klamm)) integration/kubernetes/run $(TARGET_DIR)/test-logs $(ARGS)
+
+.PHONY: test-spring
+test-spring: $(if $(KLAMM_BIN),,dist/klamm) ## The jars with Spring Boot 3.3 to 4, in Maven and in Gradle 8 or newer. BOOT_VERSIONS="3.5.16"
+	scripts/package-java.sh build
+	scripts/package-java.sh matrix
+
+AARCH64_PACKAGES = $(filter-out helm,$(PACKAGES))
+.PHONY: test-aarch64
+test-aarch64: $(if $(PEER),,build) ## Cross-build the packages for ARM and run their program under qemu, in turns with this machine's program or PEER
+	$(MAKE) packages TARGET=aarch64-unknown-linux-gnu PACKAGES="$(AARCH64_PACKAGES)"
+	PEER=$(abspath $(or $(PEER),$(TARGET_DIR)/release/klamm)) scripts/test-aarch64.sh $(AARCH64_PACKAGES)
+
+.PHONY: test-release
+test-release: $(if $(KLAMM_BIN),,test-build) ## Test the GitHub action, and the publishing steps of a release against stand-ins
+	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/release/run test_action.py test_release.py
+
+.PHONY: rehearse-release
+rehearse-release: $(if $(KLAMM_BIN),,test-build) ## Publish a release to registries on loopback, install it by name and run it; needs root. ARGS="…" are pytest's arguments
+	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/release/rehearsal/run $(ARGS)
+
+# Steps of other targets, which `make help` does not list.
+
+.PHONY: setup-console
+setup-console:
+	@integration/console/setup
+
+.PHONY: setup-bench
+setup-bench:
+	@scripts/setup-bench.sh
+
+# Enough for commands that link nothing.
+.PHONY: setup-tools
+setup-tools:
 	@scripts/setup.sh
-
-.PHONY: setup-test
-setup-test: setup-system setup-core ## Install all clients and tools of `make test-all`
-	@scripts/setup-test.sh ecosystem
+	@scripts/rocksdb.sh --configure >/dev/null
 
 .PHONY: setup-system
 setup-system:
 	@scripts/setup-test.sh system
 
 .PHONY: setup-core
-setup-core: setup
+setup-core: setup-tools
 	@scripts/setup-test.sh core
-
-.PHONY: clean
-clean: ## Remove the build output of this clone; the cache is kept
-	cargo clean
 
 # Compiles all tests together with the binary that the integration tests start.
 .PHONY: test-build
-test-build: setup rocksdb
+test-build: setup
 	$(call restore_dependencies,debug)
 	cargo build --workspace --bins --tests --locked
 	$(call save_dependencies,debug)
 
-# Builds RocksDB as a static library in the cache, and writes .cargo/rocksdb.toml, with which cargo finds it.
+# Builds RocksDB as a static library in the cache.
 .PHONY: rocksdb
-rocksdb: setup
-	@[ -z "$(ROCKSDB_LIB_DIR)" ] || scripts/rocksdb-version.sh "$(ROCKSDB_LIB_DIR)"
+rocksdb: setup-tools
 	@scripts/rocksdb.sh

@@ -33,7 +33,7 @@ install_packages() { # DEBIAN PACKAGE...
   elif [ "$(uname -s)" = Darwin ]; then
     fail "what Debian calls '$*' is missing: install it with Homebrew (https://brew.sh; Node.js is node, Go is go, a JDK is openjdk), then make again."
   else
-    fail "what Debian calls '$*' is missing: install it with this system's package manager (Fedora: g++ is gcc-c++, libclang-dev is clang-devel; Arch: gcc, clang), then make again."
+    fail "what Debian calls '$*' is missing: install it with this system's package manager (Fedora: g++ is gcc-c++; Arch: gcc), then make again."
   fi
 }
 

@@ -47,8 +47,7 @@ zig_cargo() {
   cargo-zigbuild "$command" --locked --target "$target" "$@"
 }
 
-# The crate still generates its bindings, but compiles no RocksDB.
-lint() { ROCKSDB_LIB_DIR="$TOOLS" zig_cargo "$1" clippy --workspace --all-targets --keep-going -- -D warnings; }
+lint() { zig_cargo "$1" clippy --workspace --all-targets --keep-going -- -D warnings; }
 
 # framework NAME CRATE: writes a stub with the symbols that the crate declares. The real one is in Apple's SDK, which zig does not have.
 framework() {
@@ -78,7 +77,7 @@ link() {
   rocksdb="$(ROCKSDB_LIB_DIR='' CXX="$cxx" AR="$ar" NM="$nm" CXXFLAGS=-O0 scripts/rocksdb.sh "$MACOS")"
   framework CoreFoundation core-foundation-sys
   framework Security security-framework-sys
-  ROCKSDB_LIB_DIR="$rocksdb" ROCKSDB_STATIC=1 zig_cargo "$MACOS" rustc --bin klamm -- -L "framework=$TOOLS"
+  ROCKSDB_LIB_DIR="$rocksdb" zig_cargo "$MACOS" rustc -p klamm --bin klamm -- -L "framework=$TOOLS"
   echo "Linked $CARGO_TARGET_DIR/$MACOS/debug/klamm. It is not optimized: build releases on a Mac."
 }
 

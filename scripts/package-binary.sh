@@ -8,7 +8,7 @@ output="$1/dist"
 # Prefix of the C toolchain's commands.
 tools=""
 cc=cc cxx="${CXX:-c++}"
-build=(cargo rustc --profile dist --locked --bin klamm)
+build=(cargo rustc --profile dist --locked -p klamm --bin klamm)
 # Fat LTO merges the copies that crates have of the same generic code. The profile's other users keep the quicker thin LTO.
 # Its passes take their level from the binary, while each function keeps that of its crate.
 flags=(-C lto=fat -C opt-level=3)
@@ -25,7 +25,7 @@ if [ "$TARGET" != "$HOST_TARGET" ]; then
   need "$cxx" "g++-${TARGET_ARCH/_/-}-linux-gnu"
   [ -d "$(rustc --print target-libdir --target "$TARGET")" ] || rustup target add "$TARGET"
   ROCKSDB_LIB_DIR="$(CXX="$cxx" AR="${tools}ar" NM="${tools}nm" scripts/rocksdb.sh "$TARGET")"
-  export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1 BINDGEN_EXTRA_CLANG_ARGS="--sysroot=/usr/${tools%-}"
+  export ROCKSDB_LIB_DIR
   build+=(--target "$TARGET" --config "target.$TARGET.linker='$cc'")
   output="$1/$TARGET/dist"
 fi

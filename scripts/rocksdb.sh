@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# rocksdb.sh [TRIPLE]   Compiles the RocksDB source that the crate librocksdb-sys carries into a cache outside the clone, once per crate
-# version, set of flags and compiler, and tells cargo where it is (.cargo/rocksdb.toml, which .cargo/config.toml includes when it exists).
+# rocksdb.sh [TRIPLE|--configure]   Compiles the RocksDB source that the crate librocksdb-sys carries into a cache outside the clone, once
+# per crate version, set of flags and compiler, and tells cargo where it is (.cargo/rocksdb.toml, which .cargo/config.toml includes).
+# --configure only tells cargo, which needs the library only to link, and prints the directory.
 # With a Rust target triple it compiles for that target, with the cross tools that CXX, AR and NM name, and prints the directory instead.
 #
 # The crate itself compiles 345 files one by one, and each of them parses the same C++ headers, which is most of the work: about 2,500 CPU
@@ -19,7 +20,8 @@ CXX="${CXX:-c++}"
 CACHE="${KLAMM_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/klamm}"
 # Cargo passes the library's path to a compiler that runs in another directory.
 [[ "$CACHE" = /* ]] || CACHE="$PWD/$CACHE"
-TRIPLE="${1:-}"
+TRIPLE="${1:-}" ONLY_CONFIGURE=""
+[ "$TRIPLE" != --configure ] || TRIPLE="" ONLY_CONFIGURE=yes
 
 fail() { echo "rocksdb.sh: $*" >&2; exit 1; }
 
@@ -44,30 +46,34 @@ check_hardware_crc() { # DIRECTORY
     fail "$1/librocksdb.a was compiled without the CRC32C instructions of this processor (no $symbol in it), which makes every write several times slower."
 }
 
-# Writes the file that cargo reads, if it changes.
-point_cargo_at() { # DIRECTORY
-  local file=.cargo/rocksdb.toml text
-  if [ -n "$TRIPLE" ]; then
-    echo "$1"
-    return
-  fi
-  text="# Written by scripts/rocksdb.sh: plain cargo links the same RocksDB as make. Without this file cargo compiles its own (20 minutes).
-[env]
-ROCKSDB_LIB_DIR = \"$1\"
-ROCKSDB_STATIC = \"1\""
-  if [ "$(cat "$file" 2>/dev/null)" != "$text" ]; then
-    printf '%s\n' "$text" >"$file.$$"
-    mv -f "$file.$$" "$file"
-  fi
+# Writes standard input to a file, unless the file has that content. A newer time would make cargo compile again.
+update() { # FILE
+  cat >"$1.$$"
+  if cmp -s "$1.$$" "$1"; then rm "$1.$$"; else mv -f "$1.$$" "$1"; fi
 }
 
-if [ -n "${ROCKSDB_LIB_DIR:-}" ]; then
-  [[ "$ROCKSDB_LIB_DIR" = /* ]] || fail "ROCKSDB_LIB_DIR is $ROCKSDB_LIB_DIR, but the compiler runs in another directory: give an absolute path."
-  [ -f "$ROCKSDB_LIB_DIR/librocksdb.a" ] || fail "ROCKSDB_LIB_DIR is $ROCKSDB_LIB_DIR, but there is no librocksdb.a in it."
-  check_hardware_crc "$ROCKSDB_LIB_DIR"
-  [ -z "$TRIPLE" ] || echo "$ROCKSDB_LIB_DIR"
+# Replaces the crate's build script, and with it bindgen and libclang. crates/storage/build.rs passes the directory to the linker.
+configure_cargo() { # DIRECTORY
+  local committed=".cargo/rocksdb-bindings/$VERSION.rs" bindings="$CACHE/rocksdb-bindings-$VERSION" target runtime
+  [ -f "$committed" ] || fail "$committed is missing: run scripts/rocksdb-bindings.sh after an upgrade of RocksDB."
+  # Outside the clone, so that clones can share their compiled dependencies.
+  mkdir -p "$bindings"
+  update "$bindings/bindings.rs" <"$committed"
+  {
+    echo "# Written by scripts/rocksdb.sh: plain cargo links the same RocksDB as make. Without this file cargo compiles its own."
+    printf '[env]\nROCKSDB_LIB_DIR = "%s"\nROCKSDB_STATIC = "1"\n' "$1"
+    for target in $(printf '%s\n' {x86_64,aarch64}-{unknown-linux-gnu,apple-darwin} "$(rustc --print host-tuple)" | sort -u); do
+      if [[ $target = *darwin ]]; then runtime=c++; else runtime=stdc++; fi
+      printf '[target.%s.rocksdb]\nrustc-link-lib = ["static:-bundle=rocksdb", "dylib=%s"]\n' "$target" "${CXXSTDLIB:-$runtime}"
+      printf 'rustc-env.OUT_DIR = "%s"\n' "$bindings"
+    done
+  } | update .cargo/rocksdb.toml
+}
+
+finish() { # DIRECTORY
+  [ -z "$TRIPLE$ONLY_CONFIGURE" ] || echo "$1"
   exit 0
-fi
+}
 
 VERSION="$(awk '$1 == "name" { name = $3 } $1 == "version" && name == "\"librocksdb-sys\"" { gsub(/"/, "", $3); print $3; exit }' Cargo.lock)"
 [ -n "$VERSION" ] || fail "Cargo.lock names no librocksdb-sys."
@@ -107,14 +113,25 @@ UNUSED="$UNUSED"'|utilities/(agg_merge|backup|blob_db|cache_dump|debug|env_mirro
 UNUSED="$UNUSED"'|secondary_index|simulator_cache|sorted_run|transactions/(lock|optimistic|pessimistic|transaction_|write_)))'
 
 COMPILER="$("$CXX" --version 2>/dev/null | head -n 1)" || fail "there is no C++ compiler ($CXX): run 'make setup'."
+# These passes take much of GCC's time at -O1, and gain little in code that runs once per file.
+COLD_FLAGS=""
+if ! "$CXX" -dM -E -x c++ /dev/null | grep __clang__ >/dev/null; then
+  COLD_FLAGS="-fno-inline-functions-called-once -fno-tree-pta -fno-ipa-modref -fno-dse -fno-tree-dse -fno-thread-jumps -fno-tree-dominator-opts"
+fi
 hash_of_input() { if command -v sha256sum >/dev/null; then sha256sum; else shasum -a 256; fi; }
-KEY="$(echo "$COMPILER $OS $ARCH $FLAGS -O1 -O2 $HOT ${CXXFLAGS:-} $UNUSED" | hash_of_input | cut -c 1-16)"
+KEY="$(echo "$COMPILER $OS $ARCH $FLAGS -O1 $COLD_FLAGS -O2 $HOT ${CXXFLAGS:-} $UNUSED" | hash_of_input | cut -c 1-16)"
 OUT="$CACHE/rocksdb-$VERSION-$KEY"
 
-if [ -f "$OUT/librocksdb.a" ]; then
-  point_cargo_at "$OUT"
-  exit 0
+[ -n "$TRIPLE" ] || configure_cargo "$OUT"
+
+if [ -n "${ROCKSDB_LIB_DIR:-}" ]; then
+  [[ "$ROCKSDB_LIB_DIR" = /* ]] || fail "ROCKSDB_LIB_DIR is $ROCKSDB_LIB_DIR, but the compiler runs in another directory: give an absolute path."
+  [ -f "$ROCKSDB_LIB_DIR/librocksdb.a" ] || fail "ROCKSDB_LIB_DIR is $ROCKSDB_LIB_DIR, but there is no librocksdb.a in it."
+  check_hardware_crc "$ROCKSDB_LIB_DIR"
+  [ -n "$TRIPLE$ONLY_CONFIGURE" ] || scripts/rocksdb-version.sh "$ROCKSDB_LIB_DIR"
+  finish "$ROCKSDB_LIB_DIR"
 fi
+if [ -n "$ONLY_CONFIGURE" ] || [ -f "$OUT/librocksdb.a" ]; then finish "$OUT"; fi
 
 # One build at a time: a second make waits here and then finds the first one's result. Where there is no flock (macOS) both build, each
 # in its own directory, and the last rename wins.
@@ -122,10 +139,7 @@ mkdir -p "$CACHE"
 if command -v flock >/dev/null; then
   exec 9>"$CACHE/rocksdb.lock"
   flock -n 9 || { echo "rocksdb.sh: another build of RocksDB is under way; waiting for it." >&2; flock 9; }
-  if [ -f "$OUT/librocksdb.a" ]; then
-    point_cargo_at "$OUT"
-    exit 0
-  fi
+  [ ! -f "$OUT/librocksdb.a" ] || finish "$OUT"
   rm -rf "$CACHE"/rocksdb.building.*
 fi
 
@@ -168,9 +182,10 @@ cp "$SOURCE/build_version.cc" "$BUILD/O1-version.cc"
 # Compiles one unit. Files that were never meant to be one translation unit may clash (two `static` helpers of one name, say, after an
 # upgrade), or the memory may not suffice: then each half is tried by itself, down to single files.
 compile() { # LEVEL-UNIT.cc
-  local unit="${1%.cc}" lines
+  local unit="${1%.cc}" level="-${1%%-*}" lines
+  [ "$level" = -O2 ] || level="$level $COLD_FLAGS"
   # shellcheck disable=SC2086 # the flags are words
-  if "$CXX" $FLAGS "-${1%%-*}" ${CXXFLAGS:-} -I"$SOURCE/rocksdb/include" -I"$SOURCE/rocksdb" -I"$SOURCE" -c "$1" -o "$unit.o" 2>"$unit.log"; then
+  if "$CXX" $FLAGS $level ${CXXFLAGS:-} -I"$SOURCE/rocksdb/include" -I"$SOURCE/rocksdb" -I"$SOURCE" -c "$1" -o "$unit.o" 2>"$unit.log"; then
     return 0
   fi
   lines="$(wc -l <"$1")"
@@ -185,9 +200,9 @@ compile() { # LEVEL-UNIT.cc
   compile "${unit}a.cc" && compile "${unit}b.cc"
 }
 export -f compile
-export CXX FLAGS SOURCE
+export CXX FLAGS COLD_FLAGS SOURCE
 
-echo "Compiling RocksDB $VERSION into $OUT: once for this machine, $JOBS compilers at a time, about 3 minutes with 2." >&2
+echo "Compiling RocksDB $VERSION into $OUT: once for this machine, with $JOBS compilers. It takes 6 CPU-minutes on a 2.0 GHz Xeon." >&2
 SECONDS=0
 cd "$BUILD"
 # Exit code 255 stops xargs. The compilers do not inherit the lock: one that outlives an interrupted run must not block the next.
@@ -201,5 +216,5 @@ cd - >/dev/null
 check_hardware_crc "$BUILD"
 rm -rf "$OUT"
 mv "$BUILD" "$OUT"
-point_cargo_at "$OUT"
 echo "RocksDB compiled in $SECONDS s." >&2
+finish "$OUT"
