@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 
 use super::Admin;
 use super::origin::{Refused, Route, Trust};
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::metrics::HTTP_LISTENER;
 use klamm_metadata::granted::HASHES;
 use klamm_metadata::image::{Credential, SecurityImage};
@@ -87,7 +88,7 @@ struct Proof {
     header: HeaderValue,
     user: Authenticated,
     credentials: [Option<Arc<Credential>>; 2],
-    until_ms: i64,
+    until_ms: MonotonicMs,
 }
 
 fn credentials_of(user: &Authenticated, stored: &SecurityImage) -> [Option<Arc<Credential>>; 2] {
@@ -99,7 +100,12 @@ impl Session {
     const LIFETIME_MS: i64 = 5_000;
 
     /// The user, if the `Authorization` header and the user's stored credentials are those of the login.
-    fn user(&self, headers: &HeaderMap, stored: &SecurityImage, now_ms: i64) -> Option<Authenticated> {
+    fn user(
+        &self,
+        headers: &HeaderMap,
+        stored: &SecurityImage,
+        now_ms: MonotonicMs,
+    ) -> Option<Authenticated> {
         let Proof { header, user, credentials, .. } =
             self.0.lock().clone().filter(|proof| now_ms < proof.until_ms)?;
         let given = headers.get(header::AUTHORIZATION)?;
@@ -108,7 +114,7 @@ impl Session {
     }
 
     /// Remembers a login by password. A token can expire, so it is checked each time.
-    fn begin(&self, headers: &HeaderMap, user: &Authenticated, stored: &SecurityImage, now_ms: i64) {
+    fn begin(&self, headers: &HeaderMap, user: &Authenticated, stored: &SecurityImage, now_ms: MonotonicMs) {
         let is_basic = |value: &&HeaderValue| {
             value.as_bytes().get(..6).is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"basic "))
         };
@@ -208,7 +214,7 @@ impl HttpUsers {
         headers: &HeaderMap,
     ) -> Result<Authenticated, Refused> {
         // The image precedes the login, so that a change during the login ends the session too.
-        let (image, now_ms) = (broker.metadata.image(), broker.clock.steady_ms());
+        let (image, now_ms) = (broker.metadata.image(), broker.clock.monotonic_ms());
         if let Some(user) = client.session.user(headers, &image.security, now_ms) {
             return Ok(user);
         }
@@ -396,13 +402,19 @@ mod tests {
             |value| HeaderMap::from_iter([(header::AUTHORIZATION, HeaderValue::from_static(value))]);
         let (session, stored) = (Session::default(), SecurityImage::default());
         let bob = Authenticated { principal: Principal::user("bob"), lifetime: None };
-        session.begin(&headers("Basic one"), &bob, &stored, 0);
-        assert_eq!(session.user(&headers("Basic one"), &stored, Session::LIFETIME_MS - 1), Some(bob.clone()));
-        assert_eq!(session.user(&headers("Basic one"), &stored, Session::LIFETIME_MS), None);
-        assert_eq!(session.user(&headers("Basic two"), &stored, 0), None);
-        assert_eq!(session.user(&HeaderMap::new(), &stored, 0), None);
-        session.begin(&headers("Bearer one"), &bob, &stored, 0);
-        assert_eq!(session.user(&headers("Bearer one"), &stored, 0), None);
+        session.begin(&headers("Basic one"), &bob, &stored, MonotonicMs::new(0));
+        assert_eq!(
+            session.user(&headers("Basic one"), &stored, MonotonicMs::new(Session::LIFETIME_MS - 1)),
+            Some(bob.clone())
+        );
+        assert_eq!(
+            session.user(&headers("Basic one"), &stored, MonotonicMs::new(Session::LIFETIME_MS)),
+            None
+        );
+        assert_eq!(session.user(&headers("Basic two"), &stored, MonotonicMs::new(0)), None);
+        assert_eq!(session.user(&HeaderMap::new(), &stored, MonotonicMs::new(0)), None);
+        session.begin(&headers("Bearer one"), &bob, &stored, MonotonicMs::new(0));
+        assert_eq!(session.user(&headers("Bearer one"), &stored, MonotonicMs::new(0)), None);
     }
 
     fn listener() -> Option<Arc<ListenerSecurity>> {

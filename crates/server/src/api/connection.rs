@@ -11,6 +11,7 @@ use super::activity::client::Observed;
 use super::client_address::ContainerNetwork;
 use crate::node::BrokerHandles;
 use crate::node::security::listener::ListenerSecurity;
+use klamm_base::clock::MonotonicMs;
 use klamm_base::types::NodeId;
 use klamm_config::listener::ListenerKind;
 use klamm_security::acl::{Operation, ResourceType};
@@ -162,7 +163,7 @@ impl Connection {
         &self,
         login: Login,
         mechanism: Mechanism,
-        ends_ms: Option<i64>,
+        ends_ms: Option<MonotonicMs>,
     ) -> Result<(), Refusal> {
         let session =
             self.session.get_or_init(|| Session { login: login.clone(), mechanism: Some(mechanism) });
@@ -170,13 +171,14 @@ impl Connection {
             return Err(Refusal::changed(&login));
         }
         self.has_used_token.fetch_or(login.by_token, Ordering::Relaxed);
-        self.session_ends_ms.store(ends_ms.unwrap_or(i64::MAX), Ordering::Relaxed);
+        self.session_ends_ms.store(ends_ms.unwrap_or(MonotonicMs::MAX).get(), Ordering::Relaxed);
         Ok(())
     }
 
     /// End of the session on the monotonic clock; `None` if it has none.
-    pub(crate) fn session_ends_ms(&self) -> Option<i64> {
-        Some(self.session_ends_ms.load(Ordering::Relaxed)).filter(|ends_ms| *ends_ms < i64::MAX)
+    pub(crate) fn session_ends_ms(&self) -> Option<MonotonicMs> {
+        Some(MonotonicMs::new(self.session_ends_ms.load(Ordering::Relaxed)))
+            .filter(|ends_ms| *ends_ms < MonotonicMs::MAX)
     }
 
     /// Mechanism of the login.
@@ -213,13 +215,13 @@ impl Connection {
     }
 
     /// Records activity at this time of the monotonic clock.
-    pub(crate) fn touch(&self, now_ms: i64) {
-        self.active_ms.store(now_ms, Ordering::Relaxed);
+    pub(crate) fn touch(&self, now_ms: MonotonicMs) {
+        self.active_ms.store(now_ms.get(), Ordering::Relaxed);
     }
 
     /// Time of the last activity on the monotonic clock.
-    pub(crate) fn active_ms(&self) -> i64 {
-        self.active_ms.load(Ordering::Relaxed)
+    pub(crate) fn active_ms(&self) -> MonotonicMs {
+        MonotonicMs::new(self.active_ms.load(Ordering::Relaxed))
     }
 
     /// Sets the share session that ends with the connection.

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::context::Context;
 use crate::node::failure_log::FailureKind;
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::ErrorCode;
 use klamm_client::impersonation::{TAG, decode};
 use klamm_protocol::messages::ApiVersionsRequest;
@@ -29,7 +30,7 @@ pub(super) fn begin(context: &Context, request: &ApiVersionsRequest) -> Result<O
         None => *connection.principal() == broker.principal,
     };
     if !is_logged_in || !is_trusted {
-        let (peer, now_ms) = (connection.peer, broker.clock.steady_ms());
+        let (peer, now_ms) = (connection.peer, broker.clock.monotonic_ms());
         if let Some(more) = broker.logins.failures.count(FailureKind::Request, peer.ip(), now_ms) {
             let principal = connection.principal().as_str();
             klamm_base::info!(%peer, principal, more, "impersonation refused: the client is not an authenticated super user");

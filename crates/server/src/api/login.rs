@@ -19,6 +19,7 @@ use super::request::{AUTHENTICATE, HANDSHAKE, Request, decode};
 use super::response::Encoded;
 use crate::node::BrokerHandles;
 use crate::node::security::authenticator::{Attempt, LoginFailure, Progress};
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::ErrorCode;
 use klamm_protocol::header::RequestHeader;
 use klamm_protocol::messages::{
@@ -207,7 +208,7 @@ async fn step(
     match attempt.step(broker, token).await? {
         Progress::Challenge(challenge) => Ok((challenge, None)),
         Progress::Complete(answer, login, lifetime_ms) => {
-            let ends_ms = lifetime_ms.map(|lifetime_ms| broker.clock.steady_ms().saturating_add(lifetime_ms));
+            let ends_ms = lifetime_ms.map(|lifetime_ms| broker.clock.monotonic_ms() + lifetime_ms);
             let mechanism = attempt.mechanism();
             connection
                 .logged_in(login, mechanism, ends_ms)

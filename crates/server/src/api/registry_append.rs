@@ -10,6 +10,7 @@ use super::context::Context;
 use super::handlers::produce::{count_append, in_sync, record_count};
 use super::schemas::topic::check_keys;
 use crate::node::resolve::{self, TopicRef};
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::Offset;
 use klamm_log::AppendError;
@@ -59,7 +60,7 @@ impl RegistryAppend {
 
     async fn take_turn_or_append(&self, context: &Context) -> Result<Offset, ApiError> {
         let broker = &context.broker;
-        let deadline_ms = broker.clock.steady_ms().saturating_add(self.timeout_ms);
+        let deadline_ms = broker.clock.monotonic_ms() + self.timeout_ms;
         let partition = {
             let image = broker.metadata.image();
             let topic = context.topic(&image, TopicRef::Id(self.topic_id), Operation::Write)?;
@@ -83,7 +84,7 @@ impl RegistryAppend {
                 tokio::select! {
                     biased;
                     () = turns.take(writer) => Ok(partition.offsets().log_end),
-                    () = broker.clock.sleep_until(deadline_ms) => Err(ErrorCode::RequestTimedOut.into()),
+                    () = broker.clock.sleep_to(deadline_ms) => Err(ErrorCode::RequestTimedOut.into()),
                     () = broker.stopping.cancelled() => Err(ErrorCode::NotLeaderOrFollower.into()),
                 }
             }

@@ -16,6 +16,7 @@ use super::response::Encoded;
 use crate::node::BrokerHandles;
 use crate::quota::{Client, QuotaKind};
 use klamm_activity::Throttle;
+use klamm_base::clock::MonotonicClock as _;
 use klamm_metadata::command::PartitionQuota;
 
 const PRODUCE: i16 = 0;
@@ -28,7 +29,7 @@ const EXEMPT: &[i16] = &[27, 52, 53, 54, 56, 59];
 /// Counts the bytes for a consumer. Returns true if the client is throttled, and so gets no records.
 pub(super) fn is_fetch_throttled(context: &Context, response_bytes: usize) -> bool {
     let Some(metered) = &context.metered else { return false };
-    let (quotas, now_ms) = (&context.broker.quotas.clients, context.broker.clock.steady_ms());
+    let (quotas, now_ms) = (&context.broker.quotas.clients, context.broker.clock.monotonic_ms());
     let client = metered.client(&context.connection);
     let request_ms = quotas.record(QuotaKind::Request, client, metered.percents(), now_ms);
     let bytes = float(response_bytes);
@@ -60,12 +61,12 @@ pub(super) fn fetch_bytes_max(context: &Context) -> Option<usize> {
 pub(super) fn partition_quota(context: &Context, strict: bool) -> PartitionQuota {
     let clock = context.broker.clock.clone();
     let client = Client { user: context.connection.user(), client_id: context.client_id() };
-    let quota = context.broker.quotas.clients.mutations(client, strict, clock.steady_ms());
+    let quota = context.broker.quotas.clients.mutations(client, strict, clock.monotonic_ms());
     let Some(quota) = quota.map(Arc::new) else { return PartitionQuota::NONE };
     if let Some(metered) = &context.metered {
         metered.results.lock().mutations = Some(Arc::clone(&quota));
     }
-    PartitionQuota::new(move |partitions| quota.record(partitions, clock.steady_ms()))
+    PartitionQuota::new(move |partitions| quota.record(partitions, clock.monotonic_ms()))
 }
 
 /// Counts an answered request. Writes the throttle time into its response, and returns the exceeded quota with the
@@ -80,7 +81,7 @@ pub(super) fn throttle(
     if api.key == ENVELOPE {
         return (QuotaKind::Request, 0);
     }
-    let (quotas, now_ms) = (&broker.quotas.clients, broker.clock.steady_ms());
+    let (quotas, now_ms) = (&broker.quotas.clients, broker.clock.monotonic_ms());
     let client = metered.client(connection);
     let results = std::mem::take(&mut *metered.results.lock());
     let mut longest = results.decided.unwrap_or((QuotaKind::Request, 0));
@@ -129,7 +130,7 @@ pub(crate) fn throttle_client(
 ) -> i32 {
     let (kind, throttle_ms) = throttle(broker, connection, metered, api, response);
     if throttle_ms > 0 {
-        let now_ms = broker.clock.steady_ms();
+        let now_ms = broker.clock.monotonic_ms();
         broker.quotas.clients.record_throttle(kind, metered.client(connection), throttle_ms, now_ms);
         let throttle =
             Throttle { at_ms: broker.clock.now_ms(), time_ms: throttle_ms, quota: kind.key().to_owned() };

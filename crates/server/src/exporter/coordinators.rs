@@ -7,6 +7,7 @@ use tokio::time::timeout;
 
 use super::count;
 use crate::node::BrokerHandles;
+use klamm_base::clock::MonotonicMs;
 use klamm_base::metrics::{Metric, Sheet, table};
 use klamm_coordinator::transaction::core::TransactionFilter;
 
@@ -41,7 +42,7 @@ impl Transactions {
 }
 
 /// Reports the coordinated partitions and how long they took to load.
-pub(super) fn put_coordinators(broker: &BrokerHandles, sheet: &Sheet, now_ms: i64) {
+pub(super) fn put_coordinators(broker: &BrokerHandles, sheet: &Sheet, now_ms: MonotonicMs) {
     let (groups, transactions) = (&broker.groups, &broker.transactions);
     sheet.put(&table::COORDINATED_PARTITIONS, &["active"], count(groups.partition_count()));
     sheet.put(&table::TRANSACTION_PARTITIONS, &["active"], count(transactions.partition_count()));
@@ -54,7 +55,11 @@ pub(super) fn put_coordinators(broker: &BrokerHandles, sheet: &Sheet, now_ms: i6
     put_times(
         &table::TRANSACTION_LOAD_TIME_AVG,
         &table::TRANSACTION_LOAD_TIME_MAX,
-        transactions.load_times().recent(now_ms),
+        transactions.load_times().recent(now_ms.get()),
     );
-    put_times(&table::GROUP_LOAD_TIME_AVG, &table::GROUP_LOAD_TIME_MAX, groups.load_times().recent(now_ms));
+    put_times(
+        &table::GROUP_LOAD_TIME_AVG,
+        &table::GROUP_LOAD_TIME_MAX,
+        groups.load_times().recent(now_ms.get()),
+    );
 }

@@ -14,8 +14,9 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use super::history::History;
 use crate::node::BrokerHandles;
 use crate::node::end_offsets::end_offsets;
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::metrics::{Sheet, table};
-use klamm_base::types::{Offset, TimestampMs, TopicIdPartition, TopicPartition};
+use klamm_base::types::{Offset, TopicIdPartition, TopicPartition};
 use klamm_coordinator::Decision;
 use klamm_coordinator::group::any_group::{GroupFilter, ListedGroup};
 use klamm_coordinator::group::coordinator::GroupCoordinator;
@@ -92,7 +93,7 @@ impl EndOffsets {
         }
         let read = read.into_iter().filter(|of| id_of(&image, &of.topic, of.partition).is_some()).collect();
         let responses = end_offsets(broker, read, LEADER_TIMEOUT_MS).await;
-        let now_ms = broker.clock.steady_ms();
+        let now_ms = broker.clock.monotonic_ms();
         let mut known = self.0.lock();
         let mut before = std::mem::take(&mut *known);
         for (of, end) in responses {
@@ -113,7 +114,7 @@ fn id_of(image: &Image, topic: &str, partition: i32) -> Option<TopicIdPartition>
 
 impl Groups {
     /// Reports the groups by state, and of each group its members, committed offsets and lag.
-    pub(super) fn put_on(&self, sheet: &Sheet, image: &Image, ends: &EndOffsets, now_ms: TimestampMs) {
+    pub(super) fn put_on(&self, sheet: &Sheet, image: &Image, ends: &EndOffsets, now_ms: MonotonicMs) {
         self.put_counts(sheet);
         for group in &self.listed {
             sheet.put(&table::GROUP_MEMBERS, &[&group.group_id], count(group.members));
@@ -197,8 +198,8 @@ struct Lag {
 }
 
 impl Lag {
-    fn new(history: &History, committed: Offset, now_ms: TimestampMs) -> Option<Self> {
-        let records = records_behind(history.end_since(now_ms - END_OFFSET_AGE_MAX_MS)?, committed);
+    fn new(history: &History, committed: Offset, now_ms: MonotonicMs) -> Option<Self> {
+        let records = records_behind(history.end_since(now_ms + -END_OFFSET_AGE_MAX_MS)?, committed);
         let ms =
             if records == 0 { Some(0) } else { history.appended_ms(committed).map(|at_ms| now_ms - at_ms) };
         Some(Self { records, ms })

@@ -13,6 +13,7 @@ use crate::node::{BrokerHandles, share_offsets};
 use klamm_activity::history::{self, Lags};
 use klamm_activity::traffic::per_second;
 use klamm_activity::{SAMPLE_INTERVAL_MS, Sample};
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::types::{Offset, TimestampMs, TopicPartition};
 use klamm_coordinator::group::any_group::GroupFilter;
 
@@ -35,7 +36,7 @@ async fn run(broker: Arc<BrokerHandles>) {
         // The margin keeps an early wakeup from sampling the same time twice.
         let now_ms = clock.now_ms();
         let at_ms = ((now_ms + 100) / SAMPLE_INTERVAL_MS + 1) * SAMPLE_INTERVAL_MS;
-        clock.sleep_until(clock.steady_ms() + at_ms - now_ms).await;
+        clock.sleep_for(at_ms - now_ms).await;
         sampler.sample(&broker, at_ms).await;
     }
 }
@@ -43,27 +44,27 @@ async fn run(broker: Arc<BrokerHandles>) {
 /// State carried from one sample to the next. Its times are on the monotonic clock.
 pub struct Sampler {
     totals: [u64; 3],
-    sampled_ms: i64,
+    sampled_ms: MonotonicMs,
     lag: Option<i64>,
-    lag_due_ms: i64,
+    lag_due_ms: MonotonicMs,
 }
 
 impl Sampler {
     pub fn new(broker: &BrokerHandles) -> Self {
-        let now_ms = broker.clock.steady_ms();
+        let now_ms = broker.clock.monotonic_ms();
         Self { totals: broker.activity.throughput(), sampled_ms: now_ms, lag: None, lag_due_ms: now_ms }
     }
 
     /// Adds the rates since the last sample to the node's history, and the lag if it is due.
     pub async fn sample(&mut self, broker: &BrokerHandles, at_ms: TimestampMs) {
-        let (totals, now_ms) = (broker.activity.throughput(), broker.clock.steady_ms());
+        let (totals, now_ms) = (broker.activity.throughput(), broker.clock.monotonic_ms());
         let [records_in_per_second, bytes_in_per_second, bytes_out_per_second] =
             std::array::from_fn(|at| per_second(totals[at] - self.totals[at], now_ms - self.sampled_ms));
         (self.totals, self.sampled_ms) = (totals, now_ms);
         if now_ms >= self.lag_due_ms {
             let mut pause_ms = 0;
             let lags = timeout(LAG_TIMEOUT, lags(broker, &mut pause_ms)).await.ok().flatten();
-            self.lag_due_ms = now_ms.saturating_add(super::count(pause_ms));
+            self.lag_due_ms = now_ms + super::count(pause_ms);
             self.lag = lags.as_ref().and_then(history::total);
             if let Some(lags) = lags {
                 broker.activity.history.lock().add_lags(at_ms, lags);

@@ -15,6 +15,7 @@ use super::topics::{is_preferred, put_logs, put_topics};
 use super::{Exporter, count};
 use crate::node::problems;
 use crate::quota::{QuotaKind, Quotas};
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::metrics::{Sheet, table};
 use klamm_log::{LogManager, Reason};
 use klamm_metadata::{Image, Metadata, Status};
@@ -46,7 +47,7 @@ fn write(exporter: &Exporter, collected: &Collected) -> String {
     let broker = &exporter.broker;
     let sheet = Sheet::new();
     let image = broker.metadata.image();
-    let now_ms = broker.clock.steady_ms();
+    let now_ms = broker.clock.monotonic_ms();
     broker.metrics.run_upkeep();
     put_process(&sheet, collected.idle);
     put_broker(&sheet, exporter);
@@ -112,7 +113,7 @@ fn put_broker(sheet: &Sheet, exporter: &Exporter) {
 }
 
 /// Reports the use of client quotas, under the names that the usual rules of the JMX exporter produce.
-fn put_quotas(sheet: &Sheet, quotas: &Quotas, now_ms: i64) {
+fn put_quotas(sheet: &Sheet, quotas: &Quotas, now_ms: MonotonicMs) {
     for used in quotas.clients.usages(now_ms) {
         let labels = [used.kind.name(), &used.user, &used.client_id];
         // Once with the kind as a label, and once with the kind in the name.

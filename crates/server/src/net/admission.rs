@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use crate::api::Connection;
 use crate::quota::Windows;
 use crate::quota::connections::{AddressRates, ConnectionRates, Rates};
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_config::BrokerConfig;
 
 /// Interval in which a waiting connection checks whether limits have changed.
@@ -81,7 +81,7 @@ struct OpenConnections {
     total: usize,
     next: u64,
     /// Time of the last log message about waiting connections, on the monotonic clock.
-    logged_ms: Option<i64>,
+    logged_ms: Option<MonotonicMs>,
 }
 
 /// Decision about a new connection.
@@ -125,16 +125,16 @@ impl ConnectionQuota {
     ) -> Admission {
         let address = address.to_canonical();
         let is_protected = self.protected.as_deref() == Some(listener);
-        let now_ms = self.clock.steady_ms();
+        let now_ms = self.clock.monotonic_ms();
         let ConnectionLimits { creation_rate, listener_creation_rate, .. } = limits();
         let broker = (!is_protected).then_some(creation_rate);
         let rates = Rates { broker, listener: listener_creation_rate };
         let throttle_ms = self.rates.lock().record_connection(listener, rates, now_ms);
         if throttle_ms > 0 {
-            self.clock.sleep_until(now_ms.saturating_add(throttle_ms.into())).await;
+            self.clock.sleep_to(now_ms + i64::from(throttle_ms)).await;
         }
         let limits = self.room(listener, is_protected, limits).await;
-        let now_ms = self.clock.steady_ms();
+        let now_ms = self.clock.monotonic_ms();
         let throttle_ms = self.rates.lock().record_address(address, allowed, (listener, rates), now_ms);
         if throttle_ms > 0 {
             return Admission::TooFast(throttle_ms);
@@ -174,7 +174,7 @@ impl ConnectionQuota {
                 if here < limits.listener_connections_max && has_room {
                     return limits;
                 }
-                let now_ms = self.clock.steady_ms();
+                let now_ms = self.clock.monotonic_ms();
                 if open.logged_ms.is_none_or(|logged_ms| now_ms >= logged_ms + LOG_INTERVAL_MS) {
                     open.logged_ms = Some(now_ms);
                     let limit = match open.total {
@@ -422,7 +422,7 @@ mod tests {
             };
             let here = "127.0.0.1:1".parse().unwrap();
             let connection = Connection::new(Arc::new(listener), here, here);
-            connection.touch(active_ms);
+            connection.touch(MonotonicMs::new(active_ms));
             Arc::new(connection)
         };
         let mut open = Vec::new();

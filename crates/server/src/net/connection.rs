@@ -30,7 +30,7 @@ use crate::api::{
 use crate::node::BrokerHandles;
 use crate::node::failure_log::FailureKind;
 use klamm_activity::explain::connection::{Stage, too_large};
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::metrics::{LoginEvent, RequestTimes};
 use klamm_config::listener::ListenerKind;
 use klamm_security::tls::stream::Stream;
@@ -105,7 +105,7 @@ fn finish(connection: &Connection, broker: &BrokerHandles, ended: Result<End, Fa
         }
         Err(Failure::Unanswered(reason)) => reason.to_string(),
     };
-    let now_ms = broker.clock.steady_ms();
+    let now_ms = broker.clock.monotonic_ms();
     if let Some(more) = broker.logins.failures.count(FailureKind::Request, peer.ip(), now_ms) {
         klamm_base::info!(%peer, %reason, more, "connection closed");
     }
@@ -222,7 +222,7 @@ struct Session {
     /// Appends that are collected until nothing more can be read.
     gathering: Option<GroupCommit>,
     /// End of the client's throttling: until then nothing is read or started.
-    muted_until_ms: Option<i64>,
+    muted_until_ms: Option<MonotonicMs>,
     /// Set when the client sends nothing more, or nothing more is to be read.
     reading_ended: Option<End>,
 }
@@ -234,7 +234,7 @@ impl Session {
         options: NetOptions,
         is_buffered: bool,
     ) -> Self {
-        connection.touch(broker.clock.steady_ms());
+        connection.touch(broker.clock.monotonic_ms());
         Self {
             connection,
             broker,
@@ -312,7 +312,7 @@ impl Session {
                     self.reading_ended = Some(End::Stopped);
                 }
                 () = &mut lingered => return Ok(self.reading_ended.unwrap_or(End::Stopped)),
-                () = &mut silence => match self.idle_since(clock.steady_ms()) {
+                () = &mut silence => match self.idle_since(clock.monotonic_ms()) {
                     None => return Ok(End::Idle),
                     Some(since_ms) => silence.set(idle_deadline(&clock, since_ms, self.options.idle_ms_max)),
                 },
@@ -365,7 +365,7 @@ impl Session {
     /// Reserves memory for the next frame. If that takes time, responses are written meanwhile: they may hold the
     /// memory.
     fn announced(&mut self, bytes: usize) {
-        self.connection.touch(self.broker.clock.steady_ms());
+        self.connection.touch(self.broker.clock.monotonic_ms());
         self.memory = self.options.memory.try_take(bytes);
         if self.memory.is_none() {
             let memory = self.options.memory.clone();
@@ -375,7 +375,7 @@ impl Session {
 
     /// Starts the request in a frame, or keeps it until earlier ones are answered.
     fn received(&mut self, frame: Bytes) -> Result<(), Failure> {
-        self.connection.touch(self.broker.clock.steady_ms());
+        self.connection.touch(self.broker.clock.monotonic_ms());
         let Some(memory) = self.memory.take() else {
             return Err(Failure::Protocol("frame without a length".to_owned()));
         };
@@ -472,7 +472,7 @@ impl Session {
     }
 
     fn answered(&mut self, mut response: Option<Encoded>) {
-        self.connection.touch(self.broker.clock.steady_ms());
+        self.connection.touch(self.broker.clock.monotonic_ms());
         let Some(answered) = self.in_flight.pop_front() else { return };
         self.connection.count_request(answered.frame_bytes, response.as_ref().map_or(0, Encoded::bytes));
         if let Some(metered) = &answered.metered {
@@ -493,18 +493,18 @@ impl Session {
     /// Throttles the client: nothing is read from it for this time.
     fn mute(&mut self, throttle_ms: i32) {
         if throttle_ms > 0 {
-            let until_ms = self.connection.active_ms().saturating_add(throttle_ms.into());
+            let until_ms = self.connection.active_ms() + i64::from(throttle_ms);
             self.muted_until_ms = self.muted_until_ms.max(Some(until_ms));
         }
     }
 
     /// Time of the last activity; `None` if the connection has been idle for too long.
-    fn idle_since(&self, now_ms: i64) -> Option<i64> {
+    fn idle_since(&self, now_ms: MonotonicMs) -> Option<MonotonicMs> {
         if !self.in_flight.is_empty() {
             return Some(now_ms);
         }
         let since_ms = self.connection.active_ms();
-        (now_ms < since_ms.saturating_add(self.options.idle_ms_max)).then_some(since_ms)
+        (now_ms < since_ms + self.options.idle_ms_max).then_some(since_ms)
     }
 }
 
@@ -514,17 +514,17 @@ async fn first_outcome(in_flight: &mut VecDeque<InFlight>) -> Result<Option<Enco
     std::future::poll_fn(|task| first.poll(task)).await
 }
 
-async fn idle_deadline(clock: &Clock, since_ms: i64, idle_ms_max: i64) {
+async fn idle_deadline(clock: &Clock, since_ms: MonotonicMs, idle_ms_max: i64) {
     if idle_ms_max < 0 {
         std::future::pending::<()>().await;
     }
-    clock.sleep_until(since_ms.saturating_add(idle_ms_max)).await;
+    clock.sleep_to(since_ms + idle_ms_max).await;
 }
 
 /// Waits until the client is no longer throttled; forever if it is not.
-async fn unmuted(clock: &Clock, muted_until_ms: Option<i64>) {
+async fn unmuted(clock: &Clock, muted_until_ms: Option<MonotonicMs>) {
     match muted_until_ms {
-        Some(until_ms) => clock.sleep_until(until_ms).await,
+        Some(until_ms) => clock.sleep_to(until_ms).await,
         None => std::future::pending().await,
     }
 }

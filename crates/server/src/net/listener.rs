@@ -19,6 +19,7 @@ use crate::node::cluster::broker_checks;
 use crate::node::failure_log::FailureKind;
 use klamm_activity::explain::connection::{too_fast, too_many};
 use klamm_activity::refusals::Refused;
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::metrics::OpenConnection;
 use klamm_config::listener::ListenerKind;
 
@@ -89,7 +90,7 @@ async fn accept(
         Admission::Admitted(admitted) => admitted,
         Admission::TooMany => {
             refuse(too_many(&listener.name));
-            let now_ms = broker.clock.steady_ms();
+            let now_ms = broker.clock.monotonic_ms();
             if let Some(more) = broker.logins.failures.count(FailureKind::ConnectionLimit, peer.ip(), now_ms)
             {
                 klamm_base::info!(listener = %listener.name, %peer, more, "too many connections from this address");
@@ -134,10 +135,10 @@ async fn accept(
 fn close_later(stream: TcpStream, throttle_ms: i32, broker: &Arc<BrokerHandles>, options: &NetOptions) {
     let Ok(turn) = Arc::clone(&options.throttled).try_acquire_owned() else { return };
     let clock = broker.clock.clone();
-    let until_ms = clock.steady_ms().saturating_add(throttle_ms.into());
+    let until_ms = clock.monotonic_ms() + i64::from(throttle_ms);
     let stopping = options.stopping.clone();
     options.tasks.spawn(async move {
-        stopping.run_until_cancelled(clock.sleep_until(until_ms)).await;
+        stopping.run_until_cancelled(clock.sleep_to(until_ms)).await;
         drop((stream, turn));
     });
 }

@@ -16,6 +16,7 @@ use crate::node::BrokerHandles;
 use crate::node::security::authenticator::{Entrance, LoginFailure, contained};
 use crate::node::security::listener::ListenerSecurity;
 use klamm_activity::explain::connection::Stage;
+use klamm_base::clock::MonotonicClock as _;
 use klamm_security::principal::NODE_USER;
 use klamm_security::principal_mapping::PrincipalMapping;
 use klamm_security::sasl::Login;
@@ -160,7 +161,7 @@ pub(super) async fn log_in(
                     Err(failure) => LoginReply::closing(failure),
                 },
             };
-            connection.touch(broker.clock.steady_ms());
+            connection.touch(broker.clock.monotonic_ms());
             if let Some(Err(failure)) = reply.end {
                 return Ok(Err((failure, reply.response)));
             }

@@ -6,6 +6,8 @@ use std::net::IpAddr;
 
 use parking_lot::Mutex;
 
+use klamm_base::clock::MonotonicMs;
+
 /// Time in which the failures of an address are logged once.
 const INTERVAL_MS: i64 = 10_000;
 /// Number of addresses that are remembered for each kind.
@@ -25,7 +27,7 @@ pub(crate) enum FailureKind {
 }
 
 /// Time of the last line, and the number of failures since then.
-type Recent = (i64, u64);
+type Recent = (MonotonicMs, u64);
 
 /// Recent failures by kind and address.
 #[derive(Debug, Default)]
@@ -33,7 +35,7 @@ pub(crate) struct FailureLog(Mutex<BTreeMap<FailureKind, BTreeMap<IpAddr, Recent
 
 impl FailureLog {
     /// Number of failures that were not logged since the last line, if this one is to be logged.
-    pub(crate) fn count(&self, kind: FailureKind, address: IpAddr, now_ms: i64) -> Option<u64> {
+    pub(crate) fn count(&self, kind: FailureKind, address: IpAddr, now_ms: MonotonicMs) -> Option<u64> {
         let mut kinds = self.0.lock();
         let known = kinds.entry(kind).or_default();
         if let Some((logged_ms, more)) = known.get_mut(&address) {
@@ -68,11 +70,12 @@ mod tests {
     fn an_address_gets_a_line_of_each_kind_in_ten_seconds() {
         let log = FailureLog::default();
         let address = |number: u32| IpAddr::from(number.to_be_bytes());
-        let count = |number, now_ms| log.count(FailureKind::Handshake, address(number), now_ms);
+        let count =
+            |number, now_ms| log.count(FailureKind::Handshake, address(number), MonotonicMs::new(now_ms));
         let counts = [0, 1, 9_999, 10_000, 20_000].map(|now_ms| count(1, now_ms));
         assert_eq!(counts, [Some(0), None, None, Some(2), Some(0)]);
         assert_eq!((2..5_000).filter_map(|number| count(number, 20_000)).count(), ADDRESSES_MAX - 1);
-        assert_eq!(log.count(FailureKind::Credentials, address(1), 20_000), Some(0));
+        assert_eq!(log.count(FailureKind::Credentials, address(1), MonotonicMs::new(20_000)), Some(0));
         assert_eq!(count(5_000, 30_000), Some(0));
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio_util::task::TaskTracker;
 
 use super::BrokerHandles;
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::metrics::UPKEEP_INTERVAL;
 use klamm_config::BrokerConfig;
 use klamm_metadata::controller::tokens;
@@ -24,7 +25,7 @@ pub fn run_metrics_upkeep(handles: &Arc<BrokerHandles>, tasks: &TaskTracker) {
             metrics
                 .keep_topics(|name| image.topics.get(name).is_some_and(|topic| topic.has_replica(node_id)));
             shares.remove_unused();
-            telemetry.expire(clock.steady_ms());
+            telemetry.expire(clock.monotonic_ms());
         }
     });
 }

@@ -5,7 +5,7 @@ use super::rate::Windows;
 /// Each operation takes tokens, and the bucket refills at the rate of the quota. The number can be negative,
 /// and is limited to what arrives in all windows together.
 #[derive(Clone, Copy, Debug)]
-pub struct TokenBucket {
+pub(crate) struct TokenBucket {
     tokens: f64,
     updated_ms: i64,
 }
@@ -19,13 +19,13 @@ impl Default for TokenBucket {
 
 impl TokenBucket {
     /// Returns the number of tokens; `rate` tokens arrive per second.
-    pub fn tokens(&mut self, rate: f64, windows: Windows, now_ms: i64) -> f64 {
+    pub(crate) fn tokens(&mut self, rate: f64, windows: Windows, now_ms: i64) -> f64 {
         self.refill(rate, windows, now_ms);
         self.tokens
     }
 
     /// Takes tokens, even if there are too few.
-    pub fn take(&mut self, tokens: f64, rate: f64, windows: Windows, now_ms: i64) {
+    pub(crate) fn take(&mut self, tokens: f64, rate: f64, windows: Windows, now_ms: i64) {
         self.refill(rate, windows, now_ms);
         self.tokens = (self.tokens - tokens).min(burst(rate, windows));
     }

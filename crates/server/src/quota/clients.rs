@@ -11,6 +11,7 @@ use super::limits::{Client, Limits, QuotaKind, Share};
 use super::lru::LruMap;
 use super::rate::{Samples, Windows};
 use super::throttle_time;
+use klamm_base::clock::MonotonicMs;
 
 /// Time after which an unused sensor is removed (`INACTIVE_SENSOR_EXPIRATION_TIME_SECONDS`).
 const UNUSED_MS_MAX: i64 = 3_600_000;
@@ -69,7 +70,7 @@ struct State {
 
 /// Usage of a quota, for metrics.
 #[derive(Clone, Debug, PartialEq)]
-pub struct QuotaUsage {
+pub(crate) struct QuotaUsage {
     /// Limited resource.
     pub kind: QuotaKind,
     /// User in Kafka's format for metrics (`Sanitizer.sanitize`), or empty for any.
@@ -140,7 +141,7 @@ impl Sensor {
 impl ClientQuotas {
     /// Starts without quotas. `windows` are those of `quota.window.*`, `mutation_windows` those of
     /// `controller.quota.window.*`.
-    pub fn new(windows: Windows, mutation_windows: Windows) -> Self {
+    pub(crate) fn new(windows: Windows, mutation_windows: Windows) -> Self {
         Self {
             enabled: AtomicU8::new(0),
             windows,
@@ -156,12 +157,12 @@ impl ClientQuotas {
     }
 
     /// True if there is a quota of this kind for any client.
-    pub fn is_enabled(&self, kind: QuotaKind) -> bool {
+    pub(crate) fn is_enabled(&self, kind: QuotaKind) -> bool {
         self.enabled.load(Ordering::Relaxed) & (1 << kind.index()) != 0
     }
 
     /// Replaces the quotas of a kind. Earlier usage is kept and measured against the new ones.
-    pub fn set_limits(&self, kind: QuotaKind, limits: Limits) {
+    pub(crate) fn set_limits(&self, kind: QuotaKind, limits: Limits) {
         let quotas = &self.kinds[kind.index()];
         let mut current = quotas.limits.write();
         if *current == limits {
@@ -180,7 +181,8 @@ impl ClientQuotas {
     }
 
     /// Records the usage of a client. Returns the throttle time in milliseconds.
-    pub fn record(&self, kind: QuotaKind, client: Client<'_>, value: f64, now_ms: i64) -> i32 {
+    pub(crate) fn record(&self, kind: QuotaKind, client: Client<'_>, value: f64, now_ms: MonotonicMs) -> i32 {
+        let now_ms = now_ms.get();
         if !self.is_enabled(kind) {
             return 0;
         }
@@ -188,33 +190,41 @@ impl ClientQuotas {
     }
 
     /// Reverts [`Self::record`] of the same moment.
-    pub fn undo_record(&self, kind: QuotaKind, client: Client<'_>, value: f64, now_ms: i64) {
+    pub(crate) fn undo_record(&self, kind: QuotaKind, client: Client<'_>, value: f64, now_ms: MonotonicMs) {
+        let now_ms = now_ms.get();
         if self.is_enabled(kind) {
             self.sensor(kind, client, now_ms).record(-value, now_ms);
         }
     }
 
     /// Records the time of an exempt request, in percent of a second.
-    pub fn record_exempt(&self, percents: f64, now_ms: i64) {
+    pub(crate) fn record_exempt(&self, percents: f64, now_ms: MonotonicMs) {
         if self.is_enabled(QuotaKind::Request) {
-            self.exempt.lock().record(Windows::DEFAULT, percents, now_ms);
+            self.exempt.lock().record(Windows::DEFAULT, percents, now_ms.get());
         }
     }
 
     /// Records that a client is throttled by this kind of quota.
-    pub fn record_throttle(&self, kind: QuotaKind, client: Client<'_>, throttle_ms: i32, now_ms: i64) {
+    pub(crate) fn record_throttle(
+        &self,
+        kind: QuotaKind,
+        client: Client<'_>,
+        throttle_ms: i32,
+        now_ms: MonotonicMs,
+    ) {
+        let now_ms = now_ms.get();
         let sensor = self.sensor(kind, client, now_ms);
         sensor.state.lock().throttled.record(Windows::DEFAULT, f64::from(throttle_ms), now_ms);
     }
 
     /// True if a quota of this kind limits the client.
-    pub fn is_limited(&self, kind: QuotaKind, client: Client<'_>) -> bool {
+    pub(crate) fn is_limited(&self, kind: QuotaKind, client: Client<'_>) -> bool {
         self.limit(kind, client).is_some()
     }
 
     /// Returns the largest usage at once that never throttles the client; `None` without a quota.
     #[expect(clippy::cast_precision_loss, reason = "windows are few and short")]
-    pub fn max_unthrottled(&self, kind: QuotaKind, client: Client<'_>) -> Option<f64> {
+    pub(crate) fn max_unthrottled(&self, kind: QuotaKind, client: Client<'_>) -> Option<f64> {
         let limit = self.limit(kind, client)?;
         let Windows { count, length_ms } = self.windows;
         Some(limit * (count - 1) as f64 * (length_ms / 1_000) as f64)
@@ -223,17 +233,23 @@ impl ClientQuotas {
     /// Returns the quota for metadata changes of a request; `None` without one. A strict quota refuses
     /// changes while its bucket is overdrawn. Otherwise all changes are accepted, and the client is throttled
     /// afterwards.
-    pub fn mutations(&self, client: Client<'_>, strict: bool, now_ms: i64) -> Option<MutationQuota> {
+    pub(crate) fn mutations(
+        &self,
+        client: Client<'_>,
+        strict: bool,
+        now_ms: MonotonicMs,
+    ) -> Option<MutationQuota> {
         let kind = QuotaKind::ControllerMutation;
         self.is_enabled(kind).then(|| MutationQuota {
-            sensor: self.sensor(kind, client, now_ms),
+            sensor: self.sensor(kind, client, now_ms.get()),
             strict,
             throttle: Mutex::new(None),
         })
     }
 
     /// Returns the usage of all quotas with recent activity.
-    pub fn usages(&self, now_ms: i64) -> Vec<QuotaUsage> {
+    pub(crate) fn usages(&self, now_ms: MonotonicMs) -> Vec<QuotaUsage> {
+        let now_ms = now_ms.get();
         let mut usages = Vec::new();
         for kind in &self.kinds {
             let mut sensors = kind.sensors.lock();
@@ -244,8 +260,8 @@ impl ClientQuotas {
     }
 
     /// Returns the thread time of exempt requests in percent; `None` without a request quota.
-    pub fn exempt_percents(&self, now_ms: i64) -> Option<f64> {
-        let sensors = || self.exempt.lock().rate(Windows::DEFAULT, now_ms);
+    pub(crate) fn exempt_percents(&self, now_ms: MonotonicMs) -> Option<f64> {
+        let sensors = || self.exempt.lock().rate(Windows::DEFAULT, now_ms.get());
         self.is_enabled(QuotaKind::Request).then(sensors)
     }
 
@@ -296,7 +312,7 @@ fn sanitized(user: &str) -> String {
 
 /// Quota for the metadata changes of one request (`ControllerMutationQuota`).
 #[derive(Debug)]
-pub struct MutationQuota {
+pub(crate) struct MutationQuota {
     sensor: Arc<Sensor>,
     strict: bool,
     /// Throttle time, and when it was determined.
@@ -305,7 +321,8 @@ pub struct MutationQuota {
 
 impl MutationQuota {
     /// Records the creation or deletion of partitions. Returns false if the quota refuses it.
-    pub fn record(&self, partitions: usize, now_ms: i64) -> bool {
+    pub(crate) fn record(&self, partitions: usize, now_ms: MonotonicMs) -> bool {
+        let now_ms = now_ms.get();
         #[expect(clippy::cast_precision_loss, reason = "a request has few partitions")]
         let tokens = partitions as f64;
         let throttle_ms = if self.strict {
@@ -320,9 +337,9 @@ impl MutationQuota {
     }
 
     /// Returns the remaining throttle time in milliseconds.
-    pub fn throttle_ms(&self, now_ms: i64) -> i32 {
+    pub(crate) fn throttle_ms(&self, now_ms: MonotonicMs) -> i32 {
         let Some((throttle_ms, since_ms)) = *self.throttle.lock() else { return 0 };
-        i32::try_from(i64::from(throttle_ms) - (now_ms - since_ms)).unwrap_or(0).max(0)
+        i32::try_from(i64::from(throttle_ms) - (now_ms.get() - since_ms)).unwrap_or(0).max(0)
     }
 }
 
@@ -331,6 +348,7 @@ mod tests {
     use super::*;
     use crate::quota::limits::{Entity, Name};
 
+    const START: MonotonicMs = MonotonicMs::new(0);
     const WINDOWS: Windows = Windows { count: 11, length_ms: 1_000 };
     const CLIENT: Client<'static> = Client { user: "ANONYMOUS", client_id: "c" };
 
@@ -350,9 +368,9 @@ mod tests {
     fn without_a_quota_nothing_is_measured() {
         let quotas = ClientQuotas::new(WINDOWS, WINDOWS);
         assert!(!quotas.is_active());
-        assert_eq!(quotas.record(QuotaKind::Produce, CLIENT, 1e9, 0), 0);
-        assert!(quotas.usages(0).is_empty());
-        assert!(quotas.mutations(CLIENT, true, 0).is_none());
+        assert_eq!(quotas.record(QuotaKind::Produce, CLIENT, 1e9, START), 0);
+        assert!(quotas.usages(START).is_empty());
+        assert!(quotas.mutations(CLIENT, true, START).is_none());
     }
 
     #[test]
@@ -360,18 +378,18 @@ mod tests {
         let quotas = quotas(QuotaKind::Produce, 1_000.0);
         // 20,000 bytes over 10 s are 2,000 per second. That is twice the rate, so the client waits another 10
         // s.
-        assert_eq!(quotas.record(QuotaKind::Produce, CLIENT, 20_000.0, 0), 10_000);
+        assert_eq!(quotas.record(QuotaKind::Produce, CLIENT, 20_000.0, START), 10_000);
         assert_eq!(quotas.max_unthrottled(QuotaKind::Produce, CLIENT), Some(10_000.0));
-        quotas.undo_record(QuotaKind::Produce, CLIENT, 20_000.0, 0);
-        assert_eq!(quotas.record(QuotaKind::Produce, CLIENT, 10_000.0, 0), 0);
+        quotas.undo_record(QuotaKind::Produce, CLIENT, 20_000.0, START);
+        assert_eq!(quotas.record(QuotaKind::Produce, CLIENT, 10_000.0, START), 0);
     }
 
     #[test]
     fn a_new_quota_applies_to_earlier_usage() {
         let quotas = quotas(QuotaKind::Fetch, 1_000.0);
-        assert_eq!(quotas.record(QuotaKind::Fetch, CLIENT, 10_000.0, 0), 0);
+        assert_eq!(quotas.record(QuotaKind::Fetch, CLIENT, 10_000.0, START), 0);
         quotas.set_limits(QuotaKind::Fetch, limits(500.0));
-        assert_eq!(quotas.record(QuotaKind::Fetch, CLIENT, 0.0, 0), 10_000);
+        assert_eq!(quotas.record(QuotaKind::Fetch, CLIENT, 0.0, START), 10_000);
         quotas.set_limits(QuotaKind::Fetch, Limits::default());
         assert!(!quotas.is_active());
     }
@@ -379,33 +397,37 @@ mod tests {
     #[test]
     fn the_request_quota_throttles_for_at_most_one_window() {
         let quotas = quotas(QuotaKind::Request, 1.0);
-        assert_eq!(quotas.record(QuotaKind::Request, CLIENT, 1_000.0, 0), 1_000);
+        assert_eq!(quotas.record(QuotaKind::Request, CLIENT, 1_000.0, START), 1_000);
     }
 
     #[test]
     fn only_a_strict_quota_refuses_mutations() {
         let quotas = quotas(QuotaKind::ControllerMutation, 2.0);
-        let strict = quotas.mutations(CLIENT, true, 0).expect("there is a quota");
-        assert!(strict.record(30, 0), "a burst can overdraw the bucket");
-        assert!(!strict.record(1, 0));
+        let strict = quotas.mutations(CLIENT, true, START).expect("there is a quota");
+        assert!(strict.record(30, START), "a burst can overdraw the bucket");
+        assert!(!strict.record(1, START));
         assert_eq!(
-            (strict.throttle_ms(0), strict.throttle_ms(1_000), strict.throttle_ms(9_000)),
+            (
+                strict.throttle_ms(START),
+                strict.throttle_ms(MonotonicMs::new(1_000)),
+                strict.throttle_ms(MonotonicMs::new(9_000))
+            ),
             (4_000, 3_000, 0)
         );
-        let permissive = quotas.mutations(CLIENT, false, 0).expect("there is a quota");
-        assert!(permissive.record(2, 0));
-        assert_eq!(permissive.throttle_ms(0), 5_000);
+        let permissive = quotas.mutations(CLIENT, false, START).expect("there is a quota");
+        assert!(permissive.record(2, START));
+        assert_eq!(permissive.throttle_ms(START), 5_000);
     }
 
     #[test]
     fn usage_is_not_reported_after_an_hour_of_inactivity() {
         let quotas = quotas(QuotaKind::Produce, 1_000.0);
-        quotas.record(QuotaKind::Produce, CLIENT, 500.0, 0);
-        quotas.record_throttle(QuotaKind::Produce, CLIENT, 40, 0);
-        let uses = quotas.usages(0);
+        quotas.record(QuotaKind::Produce, CLIENT, 500.0, START);
+        quotas.record_throttle(QuotaKind::Produce, CLIENT, 40, START);
+        let uses = quotas.usages(START);
         assert_eq!((uses.len(), uses[0].rate, uses[0].throttle_ms), (1, 50.0, Some(40.0)));
         assert_eq!((uses[0].user.as_str(), uses[0].client_id.as_str()), ("", "c"));
-        assert!(quotas.usages(UNUSED_MS_MAX).is_empty());
+        assert!(quotas.usages(MonotonicMs::new(UNUSED_MS_MAX)).is_empty());
     }
 
     /// Expected names from `Sanitizer.sanitize` of Kafka 4.3.1.
@@ -420,16 +442,17 @@ mod tests {
             limits.insert(Entity { user: Some(Name::Default), client_id: None }, 1.0);
             let quotas = ClientQuotas::new(WINDOWS, WINDOWS);
             quotas.set_limits(QuotaKind::Produce, limits);
-            quotas.record(QuotaKind::Produce, Client { user, client_id: "c=d" }, 1.0, 0);
-            assert_eq!(quotas.usages(0)[0].user, name);
+            quotas.record(QuotaKind::Produce, Client { user, client_id: "c=d" }, 1.0, START);
+            assert_eq!(quotas.usages(START)[0].user, name);
         }
     }
 
     #[test]
     fn the_least_recently_used_sensor_is_removed_at_the_limit() {
         let quotas = quotas(QuotaKind::Produce, 1_000.0);
-        let use_once =
-            |client_id: &str| quotas.record(QuotaKind::Produce, Client { user: "u", client_id }, 20_000.0, 0);
+        let use_once = |client_id: &str| {
+            quotas.record(QuotaKind::Produce, Client { user: "u", client_id }, 20_000.0, START)
+        };
         for number in 0..SENSORS_MAX {
             use_once(&number.to_string());
         }
@@ -437,6 +460,6 @@ mod tests {
         use_once("new");
         assert_eq!(use_once("0"), 50_000);
         assert_eq!(use_once("1"), 10_000, "its sensor was removed");
-        assert_eq!(quotas.usages(0).len(), SENSORS_MAX);
+        assert_eq!(quotas.usages(START).len(), SENSORS_MAX);
     }
 }

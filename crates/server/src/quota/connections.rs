@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use super::lru::LruMap;
 use super::rate::{Samples, Windows};
 use super::throttle_time;
+use klamm_base::clock::MonotonicMs;
 
 /// Time after which an address without new connections is removed (`ConnectionQuotaEntity.ipQuotaEntity`).
 const UNUSED_MS_MAX: i64 = 3_600_000;
@@ -31,7 +32,7 @@ impl AddressRates {
 
 /// Allowed connections per second for a broker and one of its listeners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Rates {
+pub(crate) struct Rates {
     /// Limit of all listeners together; `None` for the inter-broker listener, which is exempt.
     pub broker: Option<u32>,
     /// Limit of this listener.
@@ -40,7 +41,7 @@ pub struct Rates {
 
 /// Rates of recent connections.
 #[derive(Debug)]
-pub struct ConnectionRates {
+pub(crate) struct ConnectionRates {
     windows: Windows,
     broker: Samples,
     listeners: HashMap<String, Samples>,
@@ -49,16 +50,16 @@ pub struct ConnectionRates {
 
 impl ConnectionRates {
     /// Starts without connections.
-    pub fn new(windows: Windows) -> Self {
+    pub(crate) fn new(windows: Windows) -> Self {
         let addresses = LruMap::new(ADDRESSES_MAX);
         Self { windows, broker: Samples::default(), listeners: HashMap::new(), addresses }
     }
 
     /// Records a connection to a listener. Returns the time in milliseconds that the listener has to wait
     /// before the next one.
-    pub fn record_connection(&mut self, listener: &str, rates: Rates, now_ms: i64) -> i32 {
+    pub(crate) fn record_connection(&mut self, listener: &str, rates: Rates, now_ms: MonotonicMs) -> i32 {
         let windows = self.windows;
-        let rates_now = |samples: &mut Samples, rate| record(samples, rate, windows, now_ms);
+        let rates_now = |samples: &mut Samples, rate| record(samples, rate, windows, now_ms.get());
         let of_broker = rates.broker.map_or(0, |rate| rates_now(&mut self.broker, rate));
         if !self.listeners.contains_key(listener) {
             self.listeners.insert(listener.to_owned(), Samples::default());
@@ -70,13 +71,14 @@ impl ConnectionRates {
 
     /// Records a connection from an address. If there are too many, it counts neither for the address nor for
     /// the listener, and the caller closes it after the returned number of milliseconds.
-    pub fn record_address(
+    pub(crate) fn record_address(
         &mut self,
         address: IpAddr,
         allowed: &AddressRates,
         (listener, rates): (&str, Rates),
-        now_ms: i64,
+        now_ms: MonotonicMs,
     ) -> i32 {
+        let now_ms = now_ms.get();
         let Some(rate) = allowed.rate(address) else { return 0 };
         self.addresses.remove_unused_since(now_ms - UNUSED_MS_MAX);
         if self.addresses.touch(&address, now_ms).is_none() {
@@ -108,6 +110,7 @@ fn record(samples: &mut Samples, rate: u32, windows: Windows, now_ms: i64) -> i3
 mod tests {
     use super::*;
 
+    const START: MonotonicMs = MonotonicMs::new(0);
     const WINDOWS: Windows = Windows { count: 11, length_ms: 1_000 };
     const FREE: Rates = Rates { broker: Some(u32::MAX), listener: u32::MAX };
     const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
@@ -116,18 +119,18 @@ mod tests {
     fn only_a_listener_over_its_rate_waits() {
         let mut rates_now = ConnectionRates::new(WINDOWS);
         let slow = Rates { listener: 1, ..FREE };
-        assert!((0..10).all(|_| rates_now.record_connection("SLOW", slow, 0) == 0));
-        assert_eq!(rates_now.record_connection("SLOW", slow, 0), 1_000);
-        assert_eq!(rates_now.record_connection("FAST", FREE, 0), 0);
+        assert!((0..10).all(|_| rates_now.record_connection("SLOW", slow, START) == 0));
+        assert_eq!(rates_now.record_connection("SLOW", slow, START), 1_000);
+        assert_eq!(rates_now.record_connection("FAST", FREE, START), 0);
     }
 
     #[test]
     fn the_broker_rate_excludes_the_inter_broker_listener() {
         let mut rates_now = ConnectionRates::new(WINDOWS);
         let slow = Rates { broker: Some(1), listener: u32::MAX };
-        assert!((0..10).all(|_| rates_now.record_connection("A", slow, 0) == 0));
-        assert_eq!(rates_now.record_connection("B", slow, 0), 1_000);
-        assert_eq!(rates_now.record_connection("BETWEEN", Rates { broker: None, ..slow }, 0), 0);
+        assert!((0..10).all(|_| rates_now.record_connection("A", slow, START) == 0));
+        assert_eq!(rates_now.record_connection("B", slow, START), 1_000);
+        assert_eq!(rates_now.record_connection("BETWEEN", Rates { broker: None, ..slow }, START), 0);
     }
 
     #[test]
@@ -136,14 +139,14 @@ mod tests {
         let slow = Rates { broker: Some(2), listener: 2 };
         let allowed = AddressRates { of: HashMap::from([(HERE, 1)]), default: None };
         for _ in 0..10 {
-            assert_eq!(rates_now.record_connection("L", slow, 0), 0);
-            assert_eq!(rates_now.record_address(HERE, &allowed, ("L", slow), 0), 0);
+            assert_eq!(rates_now.record_connection("L", slow, START), 0);
+            assert_eq!(rates_now.record_address(HERE, &allowed, ("L", slow), START), 0);
         }
         for _ in 0..100 {
-            assert_eq!(rates_now.record_connection("L", slow, 0), 0);
-            assert!(rates_now.record_address(HERE, &allowed, ("L", slow), 0) > 0);
+            assert_eq!(rates_now.record_connection("L", slow, START), 0);
+            assert!(rates_now.record_address(HERE, &allowed, ("L", slow), START) > 0);
         }
         let other = "10.0.0.1".parse().expect("an address");
-        assert_eq!(rates_now.record_address(other, &allowed, ("L", slow), 0), 0);
+        assert_eq!(rates_now.record_address(other, &allowed, ("L", slow), START), 0);
     }
 }

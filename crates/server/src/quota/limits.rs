@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 /// Limited resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum QuotaKind {
+pub(crate) enum QuotaKind {
     /// `producer_byte_rate`: bytes of Produce requests per second.
     Produce,
     /// `consumer_byte_rate`: bytes of Fetch responses per second.
@@ -16,10 +16,10 @@ pub enum QuotaKind {
 }
 
 impl QuotaKind {
-    pub const ALL: [Self; 4] = [Self::Produce, Self::Fetch, Self::Request, Self::ControllerMutation];
+    pub(crate) const ALL: [Self; 4] = [Self::Produce, Self::Fetch, Self::Request, Self::ControllerMutation];
 
     /// Returns the kind for a quota's configuration key.
-    pub fn of_key(key: &str) -> Option<Self> {
+    pub(crate) fn of_key(key: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.key() == key)
     }
 
@@ -34,7 +34,7 @@ impl QuotaKind {
     }
 
     /// Returns Kafka's name in metrics.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Produce => "Produce",
             Self::Fetch => "Fetch",
@@ -56,7 +56,7 @@ impl QuotaKind {
 
 /// Name of a user or client id, or the default for all without a quota of their own.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Name {
+pub(crate) enum Name {
     /// This name.
     Is(String),
     /// All names without a quota of their own.
@@ -71,7 +71,7 @@ impl From<Option<&str>> for Name {
 
 /// User, client id, or both.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Entity {
+pub(crate) struct Entity {
     /// The user, if the quota is about one.
     pub user: Option<Name>,
     /// The client id, if the quota is about one.
@@ -80,7 +80,7 @@ pub struct Entity {
 
 /// Sender of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Client<'a> {
+pub(crate) struct Client<'a> {
     /// User; ANONYMOUS without authentication.
     pub user: &'a str,
     /// Client id of the request, or empty.
@@ -89,14 +89,14 @@ pub struct Client<'a> {
 
 /// Group of clients that share a quota: those of a user, with a client id, or both. Empty means any.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Share<'a> {
+pub(crate) struct Share<'a> {
     pub user: &'a str,
     pub client_id: &'a str,
 }
 
 /// Quotas of one kind.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Limits {
+pub(crate) struct Limits {
     by_entity: HashMap<Entity, f64>,
     /// Number of quotas for client ids, for users, and for both together.
     of_clients: usize,
@@ -105,12 +105,12 @@ pub struct Limits {
 }
 
 impl Limits {
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.by_entity.is_empty()
     }
 
     /// Adds a quota. Ignores an entity without a user and a client id.
-    pub fn insert(&mut self, entity: Entity, quota: f64) {
+    pub(crate) fn insert(&mut self, entity: Entity, quota: f64) {
         let count = match (&entity.user, &entity.client_id) {
             (Some(_), Some(_)) => &mut self.of_both,
             (Some(_), None) => &mut self.of_users,
@@ -124,7 +124,7 @@ impl Limits {
 
     /// Returns the group with which a client shares its quota. If all quotas are for the same sort of entity,
     /// the group is of that sort. Otherwise the most specific quota of the client decides.
-    pub fn share<'a>(&self, client: Client<'a>) -> Share<'a> {
+    pub(crate) fn share<'a>(&self, client: Client<'a>) -> Share<'a> {
         let Client { user, client_id } = client;
         let (of_user, of_client) = (Share { user, client_id: "" }, Share { user: "", client_id });
         let of_both = Share { user, client_id };
@@ -151,7 +151,7 @@ impl Limits {
     }
 
     /// Returns the quota of a group; `None` without one.
-    pub fn limit(&self, share: Share<'_>) -> Option<f64> {
+    pub(crate) fn limit(&self, share: Share<'_>) -> Option<f64> {
         let names = |name: &str| [Some(Name::Is(name.to_owned())), Some(Name::Default)];
         let (users, clients) = match (share.user.is_empty(), share.client_id.is_empty()) {
             (false, false) => (names(share.user), names(share.client_id)),

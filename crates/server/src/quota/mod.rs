@@ -15,21 +15,21 @@
 //! connection stops reading for the throttle time. Rates are measured after the fact, so that they are right
 //! in the long run for requests of any size. Without quotas, a request costs one check whether there are any.
 
-pub mod bucket;
-pub mod clients;
-pub mod connections;
-pub mod limits;
+pub(crate) mod bucket;
+pub(crate) mod clients;
+pub(crate) mod connections;
+pub(crate) mod limits;
 mod lru;
-pub mod rate;
-pub mod throttle_time;
+pub(crate) mod rate;
+pub(crate) mod throttle_time;
 
 use std::sync::Arc;
 
 use parking_lot::RwLock;
 
-pub use clients::{ClientQuotas, MutationQuota};
+pub(crate) use clients::{ClientQuotas, MutationQuota};
 use connections::AddressRates;
-pub use limits::{Client, Entity, Limits, Name, QuotaKind};
+pub(crate) use limits::{Client, Entity, Limits, Name, QuotaKind};
 pub use rate::Windows;
 
 /// Quotas of a node.
@@ -60,7 +60,7 @@ impl Quotas {
     }
 
     /// Replaces the connection rates. Returns their version for [`Quotas::complete_addresses`].
-    pub fn set_addresses(&self, rates: AddressRates) -> u64 {
+    pub(crate) fn set_addresses(&self, rates: AddressRates) -> u64 {
         let mut addresses = self.addresses.write();
         addresses.version += 1;
         addresses.rates = Arc::new(rates);
@@ -68,7 +68,7 @@ impl Quotas {
     }
 
     /// Replaces the connection rates of this version, unless they were replaced since.
-    pub fn complete_addresses(&self, version: u64, rates: AddressRates) {
+    pub(crate) fn complete_addresses(&self, version: u64, rates: AddressRates) {
         let mut addresses = self.addresses.write();
         if addresses.version == version {
             addresses.rates = Arc::new(rates);

@@ -11,7 +11,7 @@ pub struct Windows {
 
 impl Windows {
     /// Kafka's default for other metrics (`MetricConfig`): two windows of 30 seconds.
-    pub const DEFAULT: Self = Self { count: 2, length_ms: 30_000 };
+    pub(crate) const DEFAULT: Self = Self { count: 2, length_ms: 30_000 };
 
     /// Creates windows from their configuration.
     pub fn new(count: i32, length_seconds: i32) -> Self {
@@ -40,13 +40,13 @@ impl Sample {
 
 /// Sums of values, with one sample per window. Samples are reused, which bounds their number.
 #[derive(Clone, Debug, Default)]
-pub struct Samples {
+pub(crate) struct Samples {
     samples: Vec<Sample>,
     current: usize,
 }
 
 impl Samples {
-    pub fn record(&mut self, windows: Windows, value: f64, now_ms: i64) {
+    pub(crate) fn record(&mut self, windows: Windows, value: f64, now_ms: i64) {
         let started_ms = self.current(now_ms).started_ms;
         if now_ms - started_ms >= windows.length_ms {
             self.advance(windows, now_ms);
@@ -58,13 +58,13 @@ impl Samples {
     }
 
     /// Returns the sum of the values per second.
-    pub fn rate(&mut self, windows: Windows, now_ms: i64) -> f64 {
+    pub(crate) fn rate(&mut self, windows: Windows, now_ms: i64) -> f64 {
         let sum = self.sum(windows, now_ms);
         sum / (float(self.window_ms(windows, now_ms)) / 1_000.0)
     }
 
     /// Returns the average of the values; `None` without any.
-    pub fn average(&mut self, windows: Windows, now_ms: i64) -> Option<f64> {
+    pub(crate) fn average(&mut self, windows: Windows, now_ms: i64) -> Option<f64> {
         let sum = self.sum(windows, now_ms);
         let events: u64 = self.samples.iter().map(|sample| sample.events).sum();
         (events > 0).then(|| sum / float(i64::try_from(events).unwrap_or(i64::MAX)))
@@ -72,7 +72,7 @@ impl Samples {
 
     /// Returns the time in milliseconds that [`Samples::rate`] divides by. All windows but the last count as
     /// full, so that the first values of a client do not give an extreme rate.
-    pub fn window_ms(&mut self, windows: Windows, now_ms: i64) -> i64 {
+    pub(crate) fn window_ms(&mut self, windows: Windows, now_ms: i64) -> i64 {
         self.drop_obsolete(windows, now_ms);
         self.current(now_ms);
         let oldest_ms = self.samples.iter().map(|sample| sample.started_ms).min().unwrap_or(now_ms);

@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use uuid::Uuid;
 
 use super::subscriptions::Subscriptions;
+use klamm_base::clock::MonotonicMs;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::kafka_id;
 
@@ -17,11 +18,11 @@ const INSTANCES_MAX: usize = 16_384;
 const RETENTION_MS: i64 = 60_000;
 
 /// Earlier than any clock value, without overflow in differences.
-const NEVER_MS: i64 = i64::MIN / 2;
+const NEVER_MS: MonotonicMs = MonotonicMs::new(i64::MIN / 2);
 
 /// Client attributes known from its connection.
 #[derive(Clone, Debug)]
-pub struct Identity {
+pub(crate) struct Identity {
     /// Client id of its requests, if set.
     pub client_id: Option<String>,
     /// Name and version of the client library.
@@ -54,9 +55,9 @@ pub(super) struct Instance {
     pub(super) subscription_id: i32,
     pub(super) metrics: Arc<[String]>,
     pub(super) push_interval_ms: i32,
-    last_get_ms: i64,
-    last_push_ms: i64,
-    expires_ms: i64,
+    last_get_ms: MonotonicMs,
+    last_push_ms: MonotonicMs,
+    expires_ms: MonotonicMs,
     /// The client has sent its last push.
     pub(super) is_terminating: bool,
     /// Error of the last request.
@@ -74,7 +75,7 @@ impl Instance {
             push_interval_ms,
             last_get_ms: NEVER_MS,
             last_push_ms: NEVER_MS,
-            expires_ms: 0,
+            expires_ms: MonotonicMs::new(0),
             is_terminating: false,
             last_error: None,
         }
@@ -87,7 +88,7 @@ impl Instance {
 
     /// Returns true if the client may request its subscription now. After an error that calls for a new subscription it
     /// may do so at once.
-    pub(super) fn may_get(&mut self, now_ms: i64) -> bool {
+    pub(super) fn may_get(&mut self, now_ms: MonotonicMs) -> bool {
         if now_ms - self.last_get_ms.max(self.last_push_ms) >= self.push_interval_ms.into() {
             self.last_get_ms = now_ms;
             return true;
@@ -100,7 +101,7 @@ impl Instance {
 
     /// Returns true if the client may push now. The first push after a request is always allowed, because clients wait
     /// for a random part of the interval.
-    pub(super) fn may_push(&mut self, now_ms: i64) -> bool {
+    pub(super) fn may_push(&mut self, now_ms: MonotonicMs) -> bool {
         let may = self.last_get_ms > self.last_push_ms
             || now_ms - self.last_push_ms >= self.push_interval_ms.into();
         if may {
@@ -130,18 +131,18 @@ pub(super) struct Instances {
 
 impl Instances {
     /// Returns the client instance of a request, with its current subscription.
-    pub(super) fn get(&mut self, id: Uuid, of: &Identity, now_ms: i64) -> &mut Instance {
+    pub(super) fn get(&mut self, id: Uuid, of: &Identity, now_ms: MonotonicMs) -> &mut Instance {
         self.evict_oldest(id, now_ms);
         let subscriptions = &self.subscriptions;
         let instance = self.by_id.entry(id).or_insert_with(|| Instance::new(id, of.clone(), subscriptions));
         if instance.identity.connection.strong_count() == 0
-            || instance.expires_ms < now_ms && instance.expires_ms > 0
+            || instance.expires_ms < now_ms && instance.expires_ms > MonotonicMs::new(0)
         {
             *instance = Instance::new(id, of.clone(), subscriptions);
         } else if instance.subscriptions_version < subscriptions.version() {
             *instance = Instance::new(id, instance.identity.clone(), subscriptions);
         }
-        instance.expires_ms = now_ms.saturating_add(instance.retention_ms());
+        instance.expires_ms = now_ms + instance.retention_ms();
         instance
     }
 
@@ -151,7 +152,7 @@ impl Instances {
     }
 
     /// Removes clients without recent requests or with a closed connection.
-    pub(super) fn expire(&mut self, now_ms: i64) {
+    pub(super) fn expire(&mut self, now_ms: MonotonicMs) {
         self.by_id.retain(|_, one| one.expires_ms >= now_ms && one.identity.connection.strong_count() > 0);
     }
 
@@ -159,7 +160,7 @@ impl Instances {
         self.by_id.len()
     }
 
-    fn evict_oldest(&mut self, id: Uuid, now_ms: i64) {
+    fn evict_oldest(&mut self, id: Uuid, now_ms: MonotonicMs) {
         if self.by_id.len() < INSTANCES_MAX || self.by_id.contains_key(&id) {
             return;
         }

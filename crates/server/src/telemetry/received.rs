@@ -9,6 +9,7 @@ use std::fmt::Write as _;
 
 use super::distribution::{Buckets, Summary};
 use super::otlp::{Attribute, Point, Value};
+use klamm_base::clock::MonotonicMs;
 
 /// Maximum size of the exported text in bytes, with names and labels. A client has some hundred series of some hundred
 /// bytes each; a histogram has one line per bucket.
@@ -78,7 +79,7 @@ impl StoredValue {
 #[derive(Clone, Debug)]
 struct Series {
     value: StoredValue,
-    expires_ms: i64,
+    expires_ms: MonotonicMs,
 }
 
 /// Series with the same metric name.
@@ -102,7 +103,12 @@ fn text_bytes(name: &str, labels: &str, value: &StoredValue) -> usize {
 
 impl PushedMetrics {
     /// Stores a data point. The broker's `labels` take precedence over the client's attributes.
-    pub(super) fn take(&mut self, point: Point<'_>, labels: &[(&'static str, String)], expires_ms: i64) {
+    pub(super) fn take(
+        &mut self,
+        point: Point<'_>,
+        labels: &[(&'static str, String)],
+        expires_ms: MonotonicMs,
+    ) {
         let kind = Kind::of(&point.value);
         let name = name(point.name, kind);
         let labels = label_text(labels, &point.attributes);
@@ -134,7 +140,7 @@ impl PushedMetrics {
     }
 
     /// Removes series that were not pushed again in time.
-    pub(super) fn expire(&mut self, now_ms: i64) {
+    pub(super) fn expire(&mut self, now_ms: MonotonicMs) {
         let mut left = 0;
         self.families.retain(|name, family| {
             family.series.retain(|_, series| series.expires_ms >= now_ms);

@@ -20,7 +20,7 @@ const ALL_METRICS: &str = "*";
 
 /// Subscription as created by `kafka-client-metrics.sh`.
 #[derive(Clone, Debug)]
-pub struct Subscription {
+pub(crate) struct Subscription {
     name: String,
     /// Prefixes of metric names.
     metrics: Vec<String>,
@@ -33,7 +33,7 @@ pub struct Subscription {
 impl Subscription {
     /// Creates a subscription from its configuration. Returns `None` for invalid patterns, which are normally refused
     /// when the configuration is set.
-    pub fn new(name: &str, config: &ClientMetricsConfig) -> Option<Self> {
+    pub(crate) fn new(name: &str, config: &ClientMetricsConfig) -> Option<Self> {
         let patterns = config.matching.iter().map(|text| client_pattern(text)).collect::<Option<_>>()?;
         Some(Self {
             name: name.to_owned(),

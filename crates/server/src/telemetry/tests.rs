@@ -132,7 +132,7 @@ fn matching_subscriptions_are_merged() {
     let telemetry = Telemetry::new(1_000);
     let (identity, _alive) = client("app-1");
     let [id, fresh] = [7, 8].map(Uuid::from_u128);
-    let current = telemetry.get_subscription(Uuid::nil(), fresh, &identity, 0).unwrap();
+    let current = telemetry.get_subscription(Uuid::nil(), fresh, &identity, MonotonicMs::new(0)).unwrap();
     assert_eq!((current.instance_id, current.push_interval_ms, current.metrics.len()), (fresh, 300_000, 0));
     assert_eq!(current.subscription_id, 0, "librdkafka logs any other id");
     telemetry.subscribe(1, || {
@@ -143,7 +143,7 @@ fn matching_subscriptions_are_merged() {
             subscription("others", &[("metrics", "*"), ("match", "client_id=app")]),
         ]
     });
-    let current = telemetry.get_subscription(id, fresh, &identity, 0).unwrap();
+    let current = telemetry.get_subscription(id, fresh, &identity, MonotonicMs::new(0)).unwrap();
     assert_eq!((current.instance_id, current.push_interval_ms), (id, 100));
     let mut metrics = current.metrics.to_vec();
     metrics.sort();
@@ -151,7 +151,7 @@ fn matching_subscriptions_are_merged() {
     telemetry.subscribe(1, || panic!("nothing has changed"));
     telemetry.subscribe(0, || panic!("an older image"));
     telemetry.subscribe(2, || vec![subscription("all", &[("metrics", "x,*,y")])]);
-    let again = telemetry.get_subscription(id, fresh, &identity, 1).unwrap();
+    let again = telemetry.get_subscription(id, fresh, &identity, MonotonicMs::new(1)).unwrap();
     assert_eq!(*again.metrics, ["*".to_owned()], "changed subscriptions may be requested at once");
     assert_ne!(again.subscription_id, current.subscription_id);
 }
@@ -162,10 +162,12 @@ fn early_and_invalid_requests_are_refused() {
     telemetry.subscribe(1, || vec![subscription("s", &[("metrics", "*"), ("interval.ms", "1000")])]);
     let (identity, alive) = client("app");
     let id = Uuid::from_u128(7);
-    let get = |now_ms| telemetry.get_subscription(id, id, &identity, now_ms);
+    let get = |now_ms| telemetry.get_subscription(id, id, &identity, MonotonicMs::new(now_ms));
     let current = get(0).unwrap();
     assert_eq!(get(999).unwrap_err().code, THROTTLED);
-    let send = |push: &Push, now_ms| telemetry.push(push, &identity, now_ms).map_err(|error| error.code);
+    let send = |push: &Push, now_ms| {
+        telemetry.push(push, &identity, MonotonicMs::new(now_ms)).map_err(|error| error.code)
+    };
     let good = push(&current, Vec::new());
     assert_eq!(send(&good, 500), Ok(()), "first push after a request is always allowed");
     assert_eq!(send(&good, 1_499), Err(THROTTLED));
@@ -191,7 +193,7 @@ fn early_and_invalid_requests_are_refused() {
     assert_eq!(send(&last, 9_000), Err(ErrorCode::InvalidRequest));
     let count = |expected: &str| {
         let sheet = Sheet::new();
-        telemetry.render(&sheet, 9_000);
+        telemetry.render(&sheet, MonotonicMs::new(9_000));
         let line = format!("kafka_server_client_metrics_instance_count {expected}");
         assert!(sheet.render().contains(&line), "{}", sheet.render());
     };
@@ -205,7 +207,8 @@ fn pushed_metrics_are_exported_until_they_expire() {
     let telemetry = Telemetry::new(10_000);
     telemetry.subscribe(1, || vec![subscription("s", &[("metrics", "*"), ("interval.ms", "1000")])]);
     let (identity, _alive) = client("a\"pp");
-    let current = telemetry.get_subscription(Uuid::from_u128(7), Uuid::nil(), &identity, 0).unwrap();
+    let current =
+        telemetry.get_subscription(Uuid::from_u128(7), Uuid::nil(), &identity, MonotonicMs::new(0)).unwrap();
     let metrics = metrics_data(&[
         gauge("org.apache.kafka.consumer.lag", 1.5, &[("topic", "t"), ("client_id", "another"), ("9", "x")]),
         sum("org.apache.kafka.producer.record.total", 1, true, 5),
@@ -219,9 +222,9 @@ fn pushed_metrics_are_exported_until_they_expire() {
             ..push(&current, Vec::new())
         };
         let now_ms = i64::try_from(round).unwrap() * 1_000;
-        telemetry.push(&push, &identity, now_ms).unwrap();
+        telemetry.push(&push, &identity, MonotonicMs::new(now_ms)).unwrap();
     }
-    let text = telemetry.render(&Sheet::new(), 5_000);
+    let text = telemetry.render(&Sheet::new(), MonotonicMs::new(5_000));
     let labels = "client_id=\"a\\\"pp\",client_instance_id=\"AAAAAAAAAAAAAAAAAAAABw\",\
                   client_software_name=\"apache-kafka-java\",client_software_version=\"4.3.1\",\
                   client_source_address=\"10.0.0.7\",group_id=\"g\"";
@@ -236,7 +239,7 @@ fn pushed_metrics_are_exported_until_they_expire() {
          org_apache_kafka_producer_requests_total{{{labels}}} 9\n"
     );
     assert_eq!(text, expected);
-    assert_eq!(telemetry.render(&Sheet::new(), 65_000), "", "a minute after the last push");
+    assert_eq!(telemetry.render(&Sheet::new(), MonotonicMs::new(65_000)), "", "a minute after the last push");
 }
 
 #[test]
@@ -245,7 +248,8 @@ fn distributions_are_exported_as_histograms_and_summaries() {
     telemetry.subscribe(1, || vec![subscription("s", &[("metrics", "*"), ("interval.ms", "1000")])]);
     let (mut identity, _alive) = client("app");
     identity.client_id = None;
-    let current = telemetry.get_subscription(Uuid::from_u128(7), Uuid::nil(), &identity, 0).unwrap();
+    let current =
+        telemetry.get_subscription(Uuid::from_u128(7), Uuid::nil(), &identity, MonotonicMs::new(0)).unwrap();
     let metrics = metrics_data(&[
         histogram("org.apache.kafka.h.delta", 1, &[1.0, 2.5], &[1, 0, 3]),
         histogram("org.apache.kafka.h.whole", 2, &[], &[5]),
@@ -254,9 +258,9 @@ fn distributions_are_exported_as_histograms_and_summaries() {
         gauge("org.apache.kafka.s.count", 9.0, &[]),
     ]);
     for now_ms in [0, 1_000] {
-        telemetry.push(&push(&current, metrics.clone()), &identity, now_ms).unwrap();
+        telemetry.push(&push(&current, metrics.clone()), &identity, MonotonicMs::new(now_ms)).unwrap();
     }
-    let text = telemetry.render(&Sheet::new(), 1_000);
+    let text = telemetry.render(&Sheet::new(), MonotonicMs::new(1_000));
     let labels = "client_instance_id=\"AAAAAAAAAAAAAAAAAAAABw\",client_software_name=\"apache-kafka-java\",\
                   client_software_version=\"4.3.1\",client_source_address=\"10.0.0.7\",group_id=\"g\"";
     let expected = [
@@ -301,13 +305,16 @@ fn metrics_expire_without_scrapes() {
     let telemetry = Telemetry::new(10_000);
     telemetry.subscribe(1, || vec![subscription("s", &[("metrics", "*"), ("interval.ms", "1000")])]);
     let (identity, _alive) = client("app");
-    let current = telemetry.get_subscription(Uuid::from_u128(7), Uuid::nil(), &identity, 0).unwrap();
-    telemetry.push(&push(&current, metrics_data(&[gauge("g", 1.0, &[])])), &identity, 0).unwrap();
-    telemetry.expire(60_000);
+    let current =
+        telemetry.get_subscription(Uuid::from_u128(7), Uuid::nil(), &identity, MonotonicMs::new(0)).unwrap();
+    telemetry
+        .push(&push(&current, metrics_data(&[gauge("g", 1.0, &[])])), &identity, MonotonicMs::new(0))
+        .unwrap();
+    telemetry.expire(MonotonicMs::new(60_000));
     assert_ne!(telemetry.received.lock().render(), "");
-    telemetry.expire(60_001);
+    telemetry.expire(MonotonicMs::new(60_001));
     assert_ne!(telemetry.received.lock().render(), "", "expiry runs only at intervals");
-    telemetry.expire(70_000);
+    telemetry.expire(MonotonicMs::new(70_000));
     assert_eq!(telemetry.received.lock().render(), "");
     assert_eq!(telemetry.instances.lock().len(), 0);
 }
@@ -324,7 +331,9 @@ fn last_pattern_for_an_attribute_wins() {
         ]
     });
     let current = |identity: &Identity, id| {
-        let current = telemetry.get_subscription(Uuid::from_u128(id), Uuid::nil(), identity, 0).unwrap();
+        let current = telemetry
+            .get_subscription(Uuid::from_u128(id), Uuid::nil(), identity, MonotonicMs::new(0))
+            .unwrap();
         let mut metrics = current.metrics.to_vec();
         metrics.sort();
         metrics
@@ -364,10 +373,14 @@ fn metrics_over_the_limit_are_dropped_and_counted() {
     for number in 0..100_000 {
         let name = format!("org.apache.kafka.{number}");
         let attributes = vec![("k", value.as_str().into())];
-        received.take(otlp::Point { name: &name, attributes, value: otlp::Value::Gauge(1.0) }, &[], 10);
+        received.take(
+            otlp::Point { name: &name, attributes, value: otlp::Value::Gauge(1.0) },
+            &[],
+            MonotonicMs::new(10),
+        );
     }
     assert!(received.dropped() > 0);
     assert!(received.render().len() < 64 << 20);
-    received.expire(11);
+    received.expire(MonotonicMs::new(11));
     assert_eq!(received.render(), "");
 }

@@ -16,6 +16,7 @@ use klamm_activity::explain::connection::{self, Stage};
 use klamm_activity::refusals::Refused;
 use klamm_activity::traffic::Traffic;
 use klamm_activity::{CONSOLE_CLIENT_ID, Client, Throttle, text};
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_security::acl::{CLUSTER, Operation, ResourceType};
 use klamm_security::authorizer::Requester;
 
@@ -23,7 +24,7 @@ use klamm_security::authorizer::Requester;
 #[derive(Debug, Default)]
 pub(in crate::api) struct Observed {
     /// Truncated client id of the first request, and the time of that request on the monotonic clock.
-    first: OnceLock<(String, i64)>,
+    first: OnceLock<(String, MonotonicMs)>,
     traffic: Traffic,
     pub(in crate::api) throttle: Mutex<Option<Throttle>>,
     /// Set once the client is expected at the advertised address.
@@ -35,7 +36,7 @@ impl Connection {
     /// Keeps the client id of the first request, and returns it.
     pub(crate) fn note_client_id(&self, broker: &BrokerHandles, request: &Request) -> &str {
         let client_id = request.header.client_id.as_deref().unwrap_or_default();
-        &self.observed.first.get_or_init(|| (text::name(client_id), broker.clock.steady_ms())).0
+        &self.observed.first.get_or_init(|| (text::name(client_id), broker.clock.monotonic_ms())).0
     }
 
     /// True if the client id is that of a node of a quorum.
@@ -53,7 +54,7 @@ impl Connection {
 
     /// Counts a request that was answered at the time of the last activity.
     pub(crate) fn count_request(&self, bytes_in: usize, bytes_out: usize) {
-        self.observed.traffic.add(self.active_ms(), bytes_in, bytes_out);
+        self.observed.traffic.add(self.active_ms().get(), bytes_in, bytes_out);
     }
 
     /// True for requests of nodes, and of their console, registry and lab. Anybody can send such a client id, so it counts
@@ -111,14 +112,14 @@ impl OpenClient for Connection {
     fn describe(&self, broker: &BrokerHandles) -> Option<Client> {
         let (client_id, opened_ms) =
             self.observed.first.get().filter(|(client_id, _)| !self.is_of_cluster(broker, client_id))?;
-        let (now_ms, steady_ms) = (broker.clock.now_ms(), broker.clock.steady_ms());
+        let (now_ms, monotonic_ms) = (broker.clock.now_ms(), broker.clock.monotonic_ms());
         let (software, software_version) = self
             .software
             .get()
             .map(|(name, version)| (text::name(name), text::name(version)))
             .unwrap_or_default();
         let [requests_per_second, bytes_in_per_second, bytes_out_per_second] =
-            self.observed.traffic.rates(*opened_ms, steady_ms);
+            self.observed.traffic.rates(opened_ms.get(), monotonic_ms.get());
         Some(Client {
             client_id: client_id.clone(),
             host: self.host().to_string(),
@@ -127,8 +128,8 @@ impl OpenClient for Connection {
             software,
             software_version,
             connections: 1,
-            connected_ms: now_ms - (steady_ms - opened_ms),
-            last_request_ms: now_ms - (steady_ms - self.active_ms()),
+            connected_ms: now_ms - (monotonic_ms - *opened_ms),
+            last_request_ms: now_ms - (monotonic_ms - self.active_ms()),
             requests_per_second,
             bytes_in_per_second,
             bytes_out_per_second,

@@ -13,6 +13,7 @@ use super::context::Context;
 use crate::node::failure_log::FailureKind;
 use crate::node::security::grants::requests::alter_state;
 use access::refusal_without_authorizer;
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::dynamic::{ConfigOp, LAST_BACKUP};
 use klamm_security::acl::{CLUSTER, Operation, Permission, ResourceType};
@@ -36,7 +37,7 @@ pub(super) async fn serve(context: &Context, field: &[u8]) -> Result<Bytes, ApiE
     };
     let (peer, principal) = (connection.peer, connection.principal().as_str());
     if let Some(more) =
-        broker.logins.failures.count(FailureKind::Request, peer.ip(), broker.clock.steady_ms())
+        broker.logins.failures.count(FailureKind::Request, peer.ip(), broker.clock.monotonic_ms())
     {
         klamm_base::info!(%peer, principal, reason, more, "backup refused");
     }

@@ -13,6 +13,7 @@ use kafka_protocol::messages::delete_records_response::{
 
 use crate::api::context::{Context, Disconnect};
 use crate::node::resolve;
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, is_internal_topic};
 use klamm_log::Partition;
@@ -28,7 +29,7 @@ pub(in crate::api) async fn handle(
     _version: i16,
 ) -> Result<DeleteRecordsResponse, Disconnect> {
     let clock = &context.broker.clock;
-    let deadline_ms = clock.steady_ms().saturating_add(request.timeout_ms.into());
+    let deadline_ms = clock.monotonic_ms() + i64::from(request.timeout_ms);
     // Starts all deletions before waiting for the first one.
     let mut begun = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
@@ -64,12 +65,12 @@ async fn replicated(
     context: &Context,
     partition: &Partition,
     log_start: Offset,
-    deadline_ms: i64,
+    deadline_ms: MonotonicMs,
 ) -> (Offset, i16) {
     let reached = tokio::select! {
         biased;
         reached = partition.wait_for_low_watermark(log_start) => reached,
-        () = context.broker.clock.sleep_until(deadline_ms) => Err(ErrorCode::RequestTimedOut),
+        () = context.broker.clock.sleep_to(deadline_ms) => Err(ErrorCode::RequestTimedOut),
     };
     let low_watermark = partition.low_watermark();
     match (reached, low_watermark) {

@@ -9,6 +9,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::api::context::{Context, Disconnect};
 use crate::api::outcome::text;
 use crate::telemetry::{COMPRESSIONS, Identity, Subscription, Telemetry};
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::random_kafka_id;
 use klamm_config::ClientMetricsConfig;
 use klamm_metadata::image::ConfigValues;
@@ -23,7 +24,7 @@ pub(in crate::api) async fn handle(
     let broker = &context.broker;
     subscribe(&broker.telemetry, &broker.metadata.image());
     let fresh_id = random_kafka_id(&mut rand::rng());
-    let (asked_id, now_ms) = (request.client_instance_id, broker.clock.steady_ms());
+    let (asked_id, now_ms) = (request.client_instance_id, broker.clock.monotonic_ms());
     let response = GetTelemetrySubscriptionsResponse::default();
     Ok(match broker.telemetry.get_subscription(asked_id, fresh_id, &identity(context), now_ms) {
         Ok(wanted) => {

@@ -20,6 +20,7 @@ use kafka_protocol::messages::list_offsets_response::{
 
 use crate::api::context::{Context, Disconnect};
 use crate::node::resolve::{self, TopicRef};
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::error::ErrorCode;
 use klamm_log::{FoundOffset, Isolation, OffsetQuery, Partition};
 use klamm_metadata::Image;
@@ -87,7 +88,7 @@ pub(in crate::api) async fn handle(
         let default_ms =
             context.broker.metadata.broker_config().number("remote.list.offsets.request.timeout.ms");
         let timeout_ms = Some(request.timeout_ms.into()).filter(|ms| *ms > 0).or(default_ms);
-        let deadline_ms = context.broker.clock.steady_ms().saturating_add(timeout_ms.unwrap_or(0));
+        let deadline_ms = context.broker.clock.monotonic_ms() + timeout_ms.unwrap_or(0);
         let results =
             join_all(remote.iter().map(|(_, _, search)| search.run_until(context, deadline_ms))).await;
         for ((topic, partition, _), found) in remote.into_iter().zip(results) {
@@ -171,10 +172,14 @@ impl Search {
         }
     }
 
-    async fn run_until(&self, context: &Context, deadline_ms: i64) -> Result<Option<FoundOffset>, ErrorCode> {
+    async fn run_until(
+        &self,
+        context: &Context,
+        deadline_ms: MonotonicMs,
+    ) -> Result<Option<FoundOffset>, ErrorCode> {
         tokio::select! {
             found = self.run() => found,
-            () = context.broker.clock.sleep_until(deadline_ms) => Err(ErrorCode::RequestTimedOut),
+            () = context.broker.clock.sleep_to(deadline_ms) => Err(ErrorCode::RequestTimedOut),
             () = context.broker.stopping.cancelled() => Err(ErrorCode::NotLeaderOrFollower),
         }
     }

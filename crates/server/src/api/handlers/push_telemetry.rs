@@ -3,6 +3,7 @@
 use super::get_telemetry_subscriptions::{identity, subscribe};
 use crate::api::context::{Context, Disconnect};
 use crate::telemetry::Push;
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::wire_code;
 use klamm_protocol::messages::{PushTelemetryRequest, PushTelemetryResponse};
 
@@ -20,6 +21,6 @@ pub(in crate::api) async fn handle(
         compression: request.compression_type,
         metrics: request.metrics,
     };
-    let pushed = broker.telemetry.push(&push, &identity(context), broker.clock.steady_ms());
+    let pushed = broker.telemetry.push(&push, &identity(context), broker.clock.monotonic_ms());
     Ok(PushTelemetryResponse::default().with_error_code(wire_code(&pushed)))
 }

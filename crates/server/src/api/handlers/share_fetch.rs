@@ -16,6 +16,7 @@ use crate::api::response::Encoded;
 use crate::api::share::{self, Acknowledged};
 use crate::api::throttle;
 use crate::node::resolve::{self, TopicRef};
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_log::Partition;
 use klamm_metadata::Image;
@@ -155,9 +156,9 @@ fn take_acknowledged(request: &mut ShareFetchRequest) -> Vec<Acknowledged> {
 /// Delays the response when there is no room for another session, so that the client does not retry at once.
 async fn wait(context: &Context, wait_ms: i32) {
     let clock = &context.broker.clock;
-    let until = clock.steady_ms().saturating_add(wait_ms.into());
+    let until = clock.monotonic_ms() + i64::from(wait_ms);
     tokio::select! {
-        () = clock.sleep_until(until) => {}
+        () = clock.sleep_to(until) => {}
         () = context.broker.stopping.cancelled() => {}
     }
 }

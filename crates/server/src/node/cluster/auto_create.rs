@@ -6,6 +6,7 @@ use std::net::Ipv4Addr;
 use super::forwarding::{self, Sender};
 use crate::node::BrokerHandles;
 use crate::node::failure_log::FailureKind;
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use klamm_client::admin::topics;
@@ -69,7 +70,7 @@ pub(crate) async fn create_named(
             // Another client created it at the same time.
             Err(error) if error.code == ErrorCode::TopicAlreadyExists => {}
             Err(error) => {
-                let now_ms = broker.clock.steady_ms();
+                let now_ms = broker.clock.monotonic_ms();
                 if let Some(more) = broker.logins.failures.count(FailureKind::TopicCreation, address, now_ms)
                 {
                     klamm_base::warn!(topic = %name, %error, more, "cannot create topic on first use");

@@ -7,7 +7,7 @@ use kafka_protocol::messages::ControllerRegistrationRequest;
 use kafka_protocol::messages::controller_registration_request::{Feature, Listener};
 use kafka_protocol::protocol::StrBytes;
 
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_client::ControllerChannel;
 use klamm_metadata::image::Endpoint;
 use klamm_metadata::{Image, Metadata};
@@ -35,7 +35,7 @@ pub(crate) async fn keep_registered(metadata: Arc<Metadata>, channel: Arc<Contro
             Err(error) => klamm_base::warn!(%error, "cannot register controller"),
         }
         // The registration arrives through the metadata log.
-        clock.sleep_until(clock.steady_ms() + RETRY_MS).await;
+        clock.sleep_for(RETRY_MS).await;
     }
 }
 

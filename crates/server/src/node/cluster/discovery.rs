@@ -11,7 +11,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::node::StartError;
 use crate::node::security::outbound;
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_base::error::ErrorCode;
 use klamm_base::process::network::local_addresses;
 use klamm_client::admin::nodes::quorum_request;
@@ -214,11 +214,11 @@ pub async fn find(
     config: &BrokerConfig,
     clock: &Clock,
 ) -> Result<Cluster, StartError> {
-    let deadline_ms = clock.steady_ms() + i64::from(config.initial_broker_registration_timeout_ms);
+    let deadline_ms = clock.monotonic_ms() + i64::from(config.initial_broker_registration_timeout_ms);
     let securities = securities(config)?;
     // A SCRAM user may be created while this node waits.
     let may_give_up = !config.security()?.sasl_mechanism_inter_broker_protocol.starts_with("SCRAM");
-    let (mut said, mut accepted_ms) = (false, clock.steady_ms());
+    let (mut said, mut accepted_ms) = (false, clock.monotonic_ms());
     loop {
         let mut problems: Vec<Problem> = Vec::new();
         for (host, port) in servers {
@@ -234,11 +234,11 @@ pub async fn find(
         texts.dedup();
         let problem = if texts.is_empty() { "no server configured".to_owned() } else { texts.join("; ") };
         if !may_give_up || !problems.iter().all(|problem| problem.is_refusal) {
-            accepted_ms = clock.steady_ms();
-        } else if clock.steady_ms() >= accepted_ms + REFUSED_MS {
+            accepted_ms = clock.monotonic_ms();
+        } else if clock.monotonic_ms() >= accepted_ms + REFUSED_MS {
             return Err(StartError::Join(format!("{problem}. {SAME_SECURITY}")));
         }
-        if clock.steady_ms() >= deadline_ms {
+        if clock.monotonic_ms() >= deadline_ms {
             return Err(StartError::Join(problem));
         }
         if !said {
@@ -247,7 +247,7 @@ pub async fn find(
             klamm_base::warn!("waiting for the cluster: {problem}. {advice}");
             said = true;
         }
-        clock.sleep_until(clock.steady_ms() + ROUND_MS).await;
+        clock.sleep_for(ROUND_MS).await;
     }
 }
 

@@ -9,13 +9,14 @@ use parking_lot::Mutex;
 
 use super::discovery;
 use crate::node::BrokerHandles;
+use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 
 /// Time for which a call of the other cluster counts. Its leader repeats it every second or so.
 const CALLED_MS: i64 = 10_000;
 /// Time after a start on an empty directory in which the cluster that misses this node has called it.
 const NEW_MS: i64 = 30_000;
 const ASK_EVERY_MS: i64 = 2_000;
-const NEVER: i64 = i64::MIN;
+const NEVER: MonotonicMs = MonotonicMs::MIN;
 
 pub(crate) struct Identity {
     /// End of the conflict on the monotonic clock.
@@ -28,9 +29,9 @@ pub(crate) struct Identity {
 impl Default for Identity {
     fn default() -> Self {
         Self {
-            until_ms: AtomicI64::new(NEVER),
+            until_ms: AtomicI64::new(NEVER.get()),
             conflict: Mutex::default(),
-            new_until_ms: AtomicI64::new(NEVER),
+            new_until_ms: AtomicI64::new(NEVER.get()),
         }
     }
 }
@@ -38,13 +39,13 @@ impl Default for Identity {
 impl BrokerHandles {
     pub fn note_start(&self, is_new: bool) {
         if is_new {
-            self.identity.new_until_ms.store(self.clock.steady_ms() + NEW_MS, Ordering::Relaxed);
+            self.identity.new_until_ms.store((self.clock.monotonic_ms() + NEW_MS).get(), Ordering::Relaxed);
         }
     }
 
     /// True if this node has just started empty, or has refused clients since.
     fn is_new(&self) -> bool {
-        self.clock.steady_ms() < self.identity.new_until_ms.load(Ordering::Relaxed)
+        self.clock.monotonic_ms() < MonotonicMs::new(self.identity.new_until_ms.load(Ordering::Relaxed))
     }
 
     /// An established cluster with several nodes is no accident, and keeps serving.
@@ -109,7 +110,7 @@ impl BrokerHandles {
                 self.refuse_clients(&cause);
             }
             is_first = false;
-            self.clock.sleep_until(self.clock.steady_ms() + ASK_EVERY_MS).await;
+            self.clock.sleep_for(ASK_EVERY_MS).await;
         }
     }
 
@@ -120,13 +121,13 @@ impl BrokerHandles {
         }
         self.note_start(self.is_new());
         *self.identity.conflict.lock() = conflict;
-        self.identity.until_ms.store(self.clock.steady_ms() + CALLED_MS, Ordering::Release);
+        self.identity.until_ms.store((self.clock.monotonic_ms() + CALLED_MS).get(), Ordering::Release);
     }
 
     /// Why clients are refused, with the fix. They expect the other cluster, and find it at their next bootstrap server.
     pub(crate) fn identity_conflict(&self) -> Option<String> {
-        let until_ms = self.identity.until_ms.load(Ordering::Acquire);
-        (until_ms != NEVER && self.clock.steady_ms() < until_ms)
+        let until_ms = MonotonicMs::new(self.identity.until_ms.load(Ordering::Acquire));
+        (until_ms != NEVER && self.clock.monotonic_ms() < until_ms)
             .then(|| self.identity.conflict.lock().clone())
     }
 }

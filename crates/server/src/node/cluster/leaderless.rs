@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::error::explain::unclean_election;
 use klamm_config::listener::host_port;
 use klamm_metadata::image::NO_LEADER;
@@ -15,10 +15,10 @@ const REPEAT_MS: i64 = 300_000;
 /// Logs a partition if two checks in a row find it, a broker session apart, so that restarts stay quiet. Never returns.
 pub(crate) async fn run(metadata: Arc<Metadata>, clock: Clock) {
     let interval_ms = i64::from(metadata.broker_config().broker_session_timeout_ms).max(1_000);
-    let (mut before, mut logged) = (BTreeSet::new(), (Vec::new(), 0));
+    let (mut before, mut logged) = (BTreeSet::new(), (Vec::new(), MonotonicMs::new(0)));
     loop {
-        clock.sleep_until(clock.steady_ms() + interval_ms).await;
-        let (image, now_ms) = (metadata.image(), clock.steady_ms());
+        clock.sleep_for(interval_ms).await;
+        let (image, now_ms) = (metadata.image(), clock.monotonic_ms());
         let (mut found, mut brokers) = (BTreeSet::new(), BTreeSet::new());
         for topic in image.topics.iter() {
             for (number, partition) in

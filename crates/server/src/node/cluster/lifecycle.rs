@@ -7,7 +7,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::node::BrokerHandles;
 use crate::node::StartError;
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::types::NodeId;
 use klamm_client::ControllerChannel;
 use klamm_metadata::controller::brokers::CORDONS;
@@ -164,7 +164,7 @@ pub async fn unfenced(handles: &BrokerHandles, lifecycle: &BrokerLifecycle) -> R
     let clock = &handles.clock;
     tokio::select! {
         () = handles.replicas.directories_reported() => {}
-        () = clock.sleep_until(clock.steady_ms() + REPLICA_DIRECTORIES_MS) => {
+        () = clock.sleep_for(REPLICA_DIRECTORIES_MS) => {
             klamm_base::warn!("controller does not know all replica directories yet");
         }
     }
@@ -177,14 +177,14 @@ pub async fn unfenced(handles: &BrokerHandles, lifecycle: &BrokerLifecycle) -> R
 pub async fn voting(handles: &BrokerHandles) {
     const TIMEOUT_MS: i64 = 10_000;
     const POLL_MS: i64 = 5;
-    let (clock, deadline_ms) = (&handles.clock, handles.clock.steady_ms() + TIMEOUT_MS);
+    let (clock, deadline_ms) = (&handles.clock, handles.clock.monotonic_ms() + TIMEOUT_MS);
     while handles.metadata.quorum().is_joining() {
-        if clock.steady_ms() >= deadline_ms {
+        if clock.monotonic_ms() >= deadline_ms {
             return klamm_base::warn!(
                 "this node is not a voter yet: check that the active controller can reach it"
             );
         }
-        clock.sleep_until(clock.steady_ms() + POLL_MS).await;
+        clock.sleep_for(POLL_MS).await;
     }
 }
 
@@ -230,12 +230,12 @@ fn has_others(image: &Image, node_id: NodeId) -> bool {
 /// Waits until no controller has responded for some time.
 async fn controller_lost(clock: &Clock, lifecycle: &BrokerLifecycle, interval_ms: i64) {
     let patience_ms = interval_ms + NO_CONTROLLER_MS;
-    let began_ms = clock.steady_ms();
+    let began_ms = clock.monotonic_ms();
     loop {
-        let since_ms = lifecycle.answered_ms().max(began_ms);
-        if clock.steady_ms() >= since_ms + patience_ms {
+        let since_ms = MonotonicMs::new(lifecycle.answered_ms()).max(began_ms);
+        if clock.monotonic_ms() >= since_ms + patience_ms {
             return;
         }
-        clock.sleep_until(since_ms + patience_ms).await;
+        clock.sleep_to(since_ms + patience_ms).await;
     }
 }

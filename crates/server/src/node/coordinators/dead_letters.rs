@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::{info, warn};
 
 use crate::node::BrokerHandles;
@@ -109,7 +110,7 @@ impl DeadLetterTopics {
             metrics.dead_letters(written.is_ok().then_some(batch.records));
             match written {
                 Err(error) if attempt < ATTEMPTS_MAX && error.code.is_retriable() => {
-                    broker.clock.sleep_until(broker.clock.steady_ms().saturating_add(backoff_ms)).await;
+                    broker.clock.sleep_for(backoff_ms).await;
                     backoff_ms *= 2;
                     attempt += 1;
                 }

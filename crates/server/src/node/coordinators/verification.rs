@@ -13,7 +13,7 @@ use kafka_protocol::protocol::StrBytes;
 use tokio::sync::oneshot;
 
 use crate::node::cluster::peers::Peers;
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TRANSACTION_STATE_TOPIC, TopicPartition};
 use klamm_client::{ClientError, Outbox};
@@ -82,7 +82,7 @@ impl Verifier {
         request: TransactionPartitions,
         verify_only: bool,
     ) -> Result<Verified, ErrorCode> {
-        let until_ms = self.clock.steady_ms().saturating_add(self.retry_max_ms);
+        let until_ms = self.clock.monotonic_ms() + self.retry_max_ms;
         loop {
             let coordinator = self.coordinator(&request.transactional_id)?;
             if coordinator == self.metadata.node_id() {
@@ -100,10 +100,10 @@ impl Verifier {
                 .push(coordinator, Verification { request: request.clone(), verify_only, answer });
             let verified = answered.await.unwrap_or(Err(ErrorCode::NetworkException))?;
             let is_early = |(_, error): &(_, _)| *error == Some(ErrorCode::ConcurrentTransactions);
-            if verify_only || !verified.iter().any(is_early) || self.clock.steady_ms() >= until_ms {
+            if verify_only || !verified.iter().any(is_early) || self.clock.monotonic_ms() >= until_ms {
                 return Ok(verified);
             }
-            self.clock.sleep_until(self.clock.steady_ms().saturating_add(self.retry_ms)).await;
+            self.clock.sleep_for(self.retry_ms).await;
         }
     }
 

@@ -16,6 +16,7 @@ use super::login_pool::{Claim, QUEUED_MAX};
 use super::users::{Thread, Users};
 use crate::node::BrokerHandles;
 use crate::node::failure_log::{FailureKind, shortened};
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::metrics::LoginEvent;
 use klamm_base::process::end::contain;
 use klamm_metadata::Image;
@@ -260,13 +261,13 @@ impl Entrance<'_> {
             }
         };
         broker.metrics.listener(listener).count(event);
-        let now_ms = broker.clock.steady_ms();
+        let now_ms = broker.clock.monotonic_ms();
         if let Some(more) = broker.logins.failures.count(kind, peer.ip(), now_ms) {
             let reason = failure.reason();
             let reason = shortened(&reason, REASON_CHARS_MAX);
             klamm_base::info!(%peer, %listener, %reason, more, "{message}");
         }
-        broker.clock.sleep_until(now_ms.saturating_add(delay_ms)).await;
+        broker.clock.sleep_to(now_ms + delay_ms).await;
     }
 }
 

@@ -4,6 +4,7 @@
 use crate::quota::clients::ClientQuotas;
 use crate::quota::limits::{Client, Entity, Limits, Name, QuotaKind};
 use crate::quota::rate::Windows;
+use klamm_base::clock::MonotonicMs;
 
 const GOLDEN: &str = include_str!(concat!(
     env!("CARGO_MANIFEST_DIR"),
@@ -37,7 +38,7 @@ impl Table {
         self.quotas.set_limits(self.kind, limits);
     }
 
-    fn record(&self, value: f64, now_ms: i64) -> i32 {
+    fn record(&self, value: f64, now_ms: MonotonicMs) -> i32 {
         if self.kind != QuotaKind::ControllerMutation {
             return self.quotas.record(self.kind, CLIENT, value, now_ms);
         }
@@ -52,7 +53,7 @@ impl Table {
 #[test]
 fn throttle_times_match_kafka() {
     let mut table = None;
-    let (mut now_ms, mut compared) = (0, 0);
+    let (mut now_ms, mut compared) = (MonotonicMs::new(0), 0);
     for (number, line) in (1..).zip(GOLDEN.lines()) {
         let words: Vec<&str> = line.split(' ').collect();
         let float = |text: &str| text.parse::<f64>().expect("a number");
@@ -63,7 +64,7 @@ fn throttle_times_match_kafka() {
                 table.quotas.undo_record(table.kind, CLIENT, float(value), now_ms);
             }
             ([elapsed, value, throttle], Some(table)) => {
-                now_ms = elapsed.parse().expect("milliseconds");
+                now_ms = MonotonicMs::new(elapsed.parse().expect("milliseconds"));
                 let record_throttle = table.record(float(value), now_ms).to_string();
                 assert_eq!(record_throttle, *throttle, "line {number}: {line}");
                 compared += 1;

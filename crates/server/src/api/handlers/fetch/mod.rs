@@ -47,6 +47,7 @@ use crate::node::fetch_session::{
     Resolver, SessionRequest, Target, TopicKey,
 };
 use crate::node::resolve::{self, CurrentLeader, TopicRef};
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::ErrorCode;
 use klamm_base::metrics::{Fetcher, TopicMetrics};
 use klamm_base::types::{Offset, ProducerId};
@@ -677,8 +678,7 @@ async fn read_or_wait(
         return Ok(reads);
     }
     let clock = &context.broker.clock;
-    let mut deadline =
-        std::pin::pin!(clock.sleep_until(clock.steady_ms().saturating_add(limits.wait_ms_max)));
+    let mut deadline = std::pin::pin!(clock.sleep_for(limits.wait_ms_max));
     let (watch, is_new) = fetch.watch(limits.upto);
     if is_new {
         // Changes before the watch started are checked here; later ones are reported by it.

@@ -168,7 +168,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Waits for the schemas, then once for the coordinator, and queues those batches in their order.
-    pub async fn queue_all(
+    pub(crate) async fn queue_all(
         &self,
         outcomes: Vec<(Place, Outcome)>,
         transactional_id: Option<&Arc<str>>,

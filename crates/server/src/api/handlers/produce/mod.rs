@@ -29,7 +29,7 @@ use crate::api::text;
 use crate::node::BrokerHandles;
 use crate::node::resolve::TopicRef;
 use batch::{Outcome, Rejection, Writer};
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_log::{Appended, PendingAppend};
 use klamm_protocol::batch::BatchView;
@@ -55,7 +55,7 @@ pub(in crate::api) fn begin(
         }));
     }
     let (acks, version) = (request.acks, header.api_version);
-    let deadline_ms = context.broker.clock.steady_ms().saturating_add(request.timeout_ms.into());
+    let deadline_ms = context.broker.clock.monotonic_ms() + i64::from(request.timeout_ms);
     let transactional_id = request.transactional_id.as_ref().map(|id| text::shared(id));
     let (mut response, outcomes) = admit_all(&Writer::new(&context, acks, version), request);
     Ok(Box::pin(async move {
@@ -165,12 +165,12 @@ pub(in crate::api) fn count_append(broker: &BrokerHandles, topic: &str, taken: O
 pub(in crate::api) async fn in_sync(
     pending: PendingAppend,
     clock: &Clock,
-    deadline_ms: i64,
+    deadline_ms: MonotonicMs,
 ) -> Result<Appended, ApiError> {
     let mut committed = pin!(pending.committed());
     tokio::select! {
         biased;
         committed = &mut committed => committed,
-        () = clock.sleep_until(deadline_ms) => Err(ErrorCode::RequestTimedOut.into()),
+        () = clock.sleep_to(deadline_ms) => Err(ErrorCode::RequestTimedOut.into()),
     }
 }

@@ -25,7 +25,7 @@ const DAY_SECONDS: i64 = 86_400;
 const WARNING_SECONDS: i64 = 30 * DAY_SECONDS;
 
 /// A listener name with TLS, and how this node uses it.
-pub type TlsUse<'a> = (&'a str, SecurityProtocol, Directions);
+pub(crate) type TlsUse<'a> = (&'a str, SecurityProtocol, Directions);
 
 pub struct Certificates {
     /// Configuration without dynamic values.

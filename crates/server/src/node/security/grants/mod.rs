@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use crate::node::BrokerHandles;
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::ConfigError;
 use klamm_metadata::granted::claims::{Claims, Item};
@@ -148,15 +148,15 @@ async fn retry<F: Future<Output = Result<(), ApiError>>>(
     timeout_ms: i64,
     send: impl Fn() -> F,
 ) -> Result<(), ConfigError> {
-    let deadline_ms = clock.steady_ms() + timeout_ms;
+    let deadline_ms = clock.monotonic_ms() + timeout_ms;
     while let Err(error) = send().await {
         if error.code == ErrorCode::SecurityDisabled {
             return Err(failed(&"the active controller enforces no ACLs: start every node with --allow"));
         }
-        if error.code != ErrorCode::NotController || clock.steady_ms() >= deadline_ms {
+        if error.code != ErrorCode::NotController || clock.monotonic_ms() >= deadline_ms {
             return Err(failed(&error));
         }
-        clock.sleep_until(clock.steady_ms() + RETRY_MS).await;
+        clock.sleep_for(RETRY_MS).await;
     }
     Ok(())
 }
