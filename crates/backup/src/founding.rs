@@ -73,7 +73,7 @@ fn random_id() -> Uuid {
 ///
 /// # Errors
 /// The cause and the fix.
-pub fn check_first_start(data: &Path, controllers: &Controllers) -> std::result::Result<(), StorageError> {
+pub fn complete_restore(data: &Path, controllers: &Controllers) -> std::result::Result<(), StorageError> {
     if data.join(STAGING).exists() && !data.join(meta_properties::FILE).exists() {
         let problem = "has an unfinished restore: run klamm restore again".to_owned();
         return Err(StorageError::Mismatch { directory: data.to_owned(), problem });

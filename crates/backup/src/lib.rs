@@ -59,4 +59,4 @@ pub mod wire;
 pub use checkpoints::Checkpoints;
 pub use command::{COMMANDS, RestoreSources};
 pub use error::BackupError;
-pub use founding::{Member, check_first_start};
+pub use founding::{Member, complete_restore};

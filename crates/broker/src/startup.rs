@@ -73,7 +73,7 @@ impl Prepared {
     async fn new(settings: Settings, first: Option<Sockets>, clock: &Clock) -> Result<Self, StartError> {
         let owner = match &settings.data {
             DataDirectory::Kept(path) => {
-                klamm_backup::check_first_start(path, &settings.controllers)?;
+                klamm_backup::complete_restore(path, &settings.controllers)?;
                 Store::owner(path)?
             }
             DataDirectory::Temporary(_) => None,

@@ -13,7 +13,7 @@ use crate::pace::Pace;
 use crate::repository::manifest_name;
 use crate::target::NewDataDirectory;
 use crate::wire::{Listing, Request};
-use crate::{check_first_start, room};
+use crate::{complete_restore, room};
 use klamm_base::platform;
 use klamm_config::cluster::{Controllers, VoterAddress};
 use klamm_config::meta_properties::StoreOptions;
@@ -239,7 +239,7 @@ fn a_single_voter_refuses_its_first_start_as_one_of_several() {
         (1..=3).map(|id| VoterAddress { id, host: "kafka".to_owned(), port: 9093 }).collect(),
     );
     let start =
-        |controllers| check_first_start(&running.path("restored"), controllers).map_err(BackupError::from);
+        |controllers| complete_restore(&running.path("restored"), controllers).map_err(BackupError::from);
     assert_fails(start(&three), "with this node's --config");
     start(&Controllers::ThisNode).unwrap();
     start(&three).unwrap();

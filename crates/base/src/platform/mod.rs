@@ -1,4 +1,4 @@
-//! Everything that depends on the operating system. `checks/tidy.rs` keeps such code out of all other modules.
+//! Everything that depends on the operating system. `checks/src/tidy.rs` keeps such code out of all other modules.
 //!
 //! [`files`], [`process`], [`signals`], [`machine`], [`mount`] and [`container`] serve every POSIX system. Where they read `/proc`,
 //! they also work without it. `linux` has the system calls that only Linux offers, and `portable` has the same items
