@@ -17,7 +17,7 @@ kept="$cache/dependencies-$profile-$key"
 # foreign DIRECTORY PART…: prints the entries of these parts that are not of this clone's own packages
 foreign() {
   (cd "$1" && find "${@:2}" -mindepth 1 -maxdepth 1) |
-    grep -vE '/(lib)?(klamm[a-z_]*|protocol.tests|integration|bench|it|conformance|mutation|request)-' | sort
+    grep -vE '/(lib)?(klamm[a-z_]*|protocol.tests|checks|workspace.hack|integration|bench|it|conformance|mutation|request)-' | sort
 }
 
 work=""

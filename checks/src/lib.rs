@@ -2,6 +2,8 @@
 //!
 //! The checks that need the command line are in `src/docs` of the root package, and use the helpers here.
 
+#[cfg(test)]
+mod manifests;
 pub mod promise;
 #[cfg(test)]
 mod rust_api;

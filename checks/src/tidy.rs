@@ -63,14 +63,14 @@ const WITHOUT_ROCKSDB: [&str; 23] = [
     "tools",
 ];
 
-/// All Rust sources below `directory`, except build output and dependencies.
+/// All Rust sources below `directory`, except build output, generated code and dependencies.
 fn sources(directory: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(directory).expect("the sources can be read").flatten() {
         let path = entry.path();
         let name = entry.file_name();
         if path.is_dir() {
-            if !["target", "node_modules", ".git"].iter().any(|skipped| name == *skipped) {
+            if !["target", "node_modules", ".git", ".cargo"].iter().any(|skipped| name == *skipped) {
                 found.extend(sources(&path));
             }
         } else if path.extension().is_some_and(|extension| extension == "rs") {
