@@ -113,13 +113,8 @@ UNUSED="$UNUSED"'|utilities/(agg_merge|backup|blob_db|cache_dump|debug|env_mirro
 UNUSED="$UNUSED"'|secondary_index|simulator_cache|sorted_run|transactions/(lock|optimistic|pessimistic|transaction_|write_)))'
 
 COMPILER="$("$CXX" --version 2>/dev/null | head -n 1)" || fail "there is no C++ compiler ($CXX): run 'make setup'."
-# These passes take much of GCC's time at -O1, and gain little in code that runs once per file.
-COLD_FLAGS=""
-if ! "$CXX" -dM -E -x c++ /dev/null | grep __clang__ >/dev/null; then
-  COLD_FLAGS="-fno-inline-functions-called-once -fno-tree-pta -fno-ipa-modref -fno-dse -fno-tree-dse -fno-thread-jumps -fno-tree-dominator-opts"
-fi
 hash_of_input() { if command -v sha256sum >/dev/null; then sha256sum; else shasum -a 256; fi; }
-KEY="$(echo "$COMPILER $OS $ARCH $FLAGS -O1 $COLD_FLAGS -O2 $HOT ${CXXFLAGS:-} $UNUSED" | hash_of_input | cut -c 1-16)"
+KEY="$(echo "$COMPILER $OS $ARCH $FLAGS -O1 -O2 $HOT ${CXXFLAGS:-} $UNUSED" | hash_of_input | cut -c 1-16)"
 OUT="$CACHE/rocksdb-$VERSION-$KEY"
 
 [ -n "$TRIPLE" ] || configure_cargo "$OUT"
@@ -182,10 +177,9 @@ cp "$SOURCE/build_version.cc" "$BUILD/O1-version.cc"
 # Compiles one unit. Files that were never meant to be one translation unit may clash (two `static` helpers of one name, say, after an
 # upgrade), or the memory may not suffice: then each half is tried by itself, down to single files.
 compile() { # LEVEL-UNIT.cc
-  local unit="${1%.cc}" level="-${1%%-*}" lines
-  [ "$level" = -O2 ] || level="$level $COLD_FLAGS"
+  local unit="${1%.cc}" lines
   # shellcheck disable=SC2086 # the flags are words
-  if "$CXX" $FLAGS $level ${CXXFLAGS:-} -I"$SOURCE/rocksdb/include" -I"$SOURCE/rocksdb" -I"$SOURCE" -c "$1" -o "$unit.o" 2>"$unit.log"; then
+  if "$CXX" $FLAGS "-${1%%-*}" ${CXXFLAGS:-} -I"$SOURCE/rocksdb/include" -I"$SOURCE/rocksdb" -I"$SOURCE" -c "$1" -o "$unit.o" 2>"$unit.log"; then
     return 0
   fi
   lines="$(wc -l <"$1")"
@@ -200,9 +194,9 @@ compile() { # LEVEL-UNIT.cc
   compile "${unit}a.cc" && compile "${unit}b.cc"
 }
 export -f compile
-export CXX FLAGS COLD_FLAGS SOURCE
+export CXX FLAGS SOURCE
 
-echo "Compiling RocksDB $VERSION into $OUT: once for this machine, with $JOBS compilers. It takes 6 CPU-minutes on a 2.0 GHz Xeon." >&2
+echo "Compiling RocksDB $VERSION into $OUT: once for this machine, with $JOBS compilers. It takes 7 to 8 CPU-minutes on a 2.0 GHz Xeon." >&2
 SECONDS=0
 cd "$BUILD"
 # Exit code 255 stops xargs. The compilers do not inherit the lock: one that outlives an interrupted run must not block the next.
