@@ -192,7 +192,7 @@ torture-kill: setup-core test-build ## Kill a broker under load KILLS=2000 times
 	KLAMM_KILLS=$(KILLS) $(LONG_RUNNER) 'it::kill::*'
 
 .PHONY: fuzz
-fuzz: setup ## Fuzz the decoding of requests until stopped, with nightly Rust. FUZZ=security fuzzes logins, FUZZ=schemas the schema formats; FUZZ_ARGS="…" are libFuzzer's arguments
+fuzz: setup-tools ## Fuzz the decoding of requests until stopped, with nightly Rust. FUZZ=security fuzzes logins, FUZZ=schemas the schema formats; FUZZ_ARGS="…" are libFuzzer's arguments
 	cargo +nightly --version >/dev/null 2>&1 || rustup toolchain install nightly --profile minimal
 	cargo fuzz --version >/dev/null 2>&1 || cargo install cargo-fuzz@0.13.2 --locked
 	mkdir -p $(TARGET_DIR) && cd protocol-tests/.fuzz && rustc --edition 2024 -o $(TARGET_DIR)/fuzz-seeds ../fuzz/seeds.rs && $(TARGET_DIR)/fuzz-seeds

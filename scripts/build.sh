@@ -6,23 +6,28 @@ cd "$(dirname "$0")/.."
 build=(cargo build --release --locked -p klamm)
 rocksdb="$(scripts/rocksdb.sh --configure)"
 
-# True if each core has 3 GiB, which is enough for a C++ compiler and a Rust compiler.
+# True if each core has 4 GiB, also within a container's limit. That is enough for a C++ compiler and a Rust compiler.
 has_memory_for_both() {
-  [ -r /proc/meminfo ] &&
-    awk -v cores="$(getconf _NPROCESSORS_ONLN)" '$1 == "MemAvailable:" { exit $2 < 3145728 * (cores > 8 ? 8 : cores) }' /proc/meminfo
+  local cores needed limit
+  cores="$(getconf _NPROCESSORS_ONLN)"
+  needed=$(((cores > 8 ? 8 : cores) << 32))
+  limit="$(cat /sys/fs/cgroup/memory.max 2>/dev/null || echo max)"
+  [ "$limit" = max ] || [ "$limit" -ge "$needed" ] || return 1
+  [ -r /proc/meminfo ] && awk -v needed="$needed" '$1 == "MemAvailable:" { exit $2 * 1024 < needed }' /proc/meminfo
 }
 
-if [ -f "$rocksdb/librocksdb.a" ]; then
-  scripts/rocksdb.sh
-  exec "${build[@]}"
-fi
+if [ -f "$rocksdb/librocksdb.a" ]; then exec "${build[@]}"; fi
 
 echo "The first build takes about 28 CPU-minutes on a 2.0 GHz Xeon, which is 15 minutes with two cores."
 echo "[1/3] Downloading the dependencies."
 cargo fetch --locked --quiet
 echo "[2/3] Compiling RocksDB and the Rust crates."
 if has_memory_for_both; then
-  scripts/beside.sh scripts/rocksdb.sh "${build[@]}" --lib
+  # No data flows. As a pipeline, both print at once and stop with Ctrl-C, and the failure of one does not discard the other's work.
+  scripts/rocksdb.sh | "${build[@]}" --lib || {
+    [ -f "$rocksdb/librocksdb.a" ] || echo "build.sh: RocksDB did not compile. Its error is above, among cargo's output." >&2
+    exit 1
+  }
 else
   scripts/rocksdb.sh
   "${build[@]}" --lib

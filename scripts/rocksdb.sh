@@ -117,15 +117,14 @@ hash_of_input() { if command -v sha256sum >/dev/null; then sha256sum; else shasu
 KEY="$(echo "$COMPILER $OS $ARCH $FLAGS -O1 -O2 $HOT ${CXXFLAGS:-} $UNUSED" | hash_of_input | cut -c 1-16)"
 OUT="$CACHE/rocksdb-$VERSION-$KEY"
 
-[ -n "$TRIPLE" ] || configure_cargo "$OUT"
-
 if [ -n "${ROCKSDB_LIB_DIR:-}" ]; then
   [[ "$ROCKSDB_LIB_DIR" = /* ]] || fail "ROCKSDB_LIB_DIR is $ROCKSDB_LIB_DIR, but the compiler runs in another directory: give an absolute path."
   [ -f "$ROCKSDB_LIB_DIR/librocksdb.a" ] || fail "ROCKSDB_LIB_DIR is $ROCKSDB_LIB_DIR, but there is no librocksdb.a in it."
   check_hardware_crc "$ROCKSDB_LIB_DIR"
-  [ -n "$TRIPLE$ONLY_CONFIGURE" ] || scripts/rocksdb-version.sh "$ROCKSDB_LIB_DIR"
-  finish "$ROCKSDB_LIB_DIR"
+  [ -n "$TRIPLE" ] || scripts/rocksdb-version.sh "$ROCKSDB_LIB_DIR"
+  OUT="$ROCKSDB_LIB_DIR"
 fi
+[ -n "$TRIPLE" ] || configure_cargo "$OUT"
 if [ -n "$ONLY_CONFIGURE" ] || [ -f "$OUT/librocksdb.a" ]; then finish "$OUT"; fi
 
 # One build at a time: a second make waits here and then finds the first one's result. Where there is no flock (macOS) both build, each

@@ -57,6 +57,8 @@ Configuration:
     long_about = LONG_ABOUT,
     after_long_help = EXAMPLES
 )]
+// The released `Options` has this id where a program flattens it into its own parser.
+#[group(id = "Options")]
 pub(crate) struct Arguments {
     /// Without one, klamm serves
     #[command(subcommand)]
