@@ -4,7 +4,7 @@
 //! cannot update the other credential, and removes it.
 
 use super::claims::PENDING;
-use super::history::{Entry, History};
+use super::history::{Entry, History, has_grants};
 use super::is_member;
 use crate::Image;
 use klamm_security::sasl::scram::Hash;
@@ -22,7 +22,7 @@ pub(crate) struct Effects {
 pub(crate) fn effects(image: &Image, history: &History, hash: Hash, salt: Option<&[u8]>) -> Effects {
     let is_named = history.named_by().any(|node| is_member(image, node));
     // A starting node writes both credentials. One of an earlier release does not announce its salt.
-    let is_from_options = salt.is_some_and(|salt| {
+    let is_written_by_options = salt.is_some_and(|salt| {
         history.is_granted(salt)
             || history.open_claims().any(|(node, value)| value == PENDING && is_member(image, node))
     });
@@ -30,8 +30,13 @@ pub(crate) fn effects(image: &Image, history: &History, hash: Hash, salt: Option
     // Adding the second mechanism completes an earlier change of the API.
     let other = history.credentials.values().find(|other| other.hash != hash);
     let other = other.filter(|other| is_named && exists || history.is_granted(&other.salt));
-    let removed = other.filter(|_| !is_from_options).map(|other| other.hash);
+    let removed = other.filter(|_| !is_written_by_options).map(|other| other.hash);
     // Scripts delete the mechanisms one by one.
     let is_void = is_named && salt.is_none() && !exists;
-    Effects { is_void, removed, ended: history.ended_entry([hash].into_iter().chain(removed)) }
+    let is_removed_by_options =
+        salt.is_none() && history.being_removed_by().any(|node| is_member(image, node));
+    // Also for users that no start has named: a users file may already have their password.
+    let ended = history
+        .ended_entry([hash].into_iter().chain(removed), is_written_by_options || is_removed_by_options);
+    Effects { is_void, removed, ended: ended.filter(|_| has_grants(image)) }
 }

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | `given.<node>` | the [`Verifier`] of the node's options | that node, before it changes a credential |
 //! | `applied.<node>` | the same | that node, afterwards |
-//! | `ended` | the verifiers of the latest credentials that were replaced or deleted | the controller |
+//! | `ended` | [`History::reversible`], and the verifiers of the latest credentials that were replaced or deleted | the controller |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
@@ -63,6 +63,8 @@ pub struct History {
     pub(super) applied: BTreeMap<NodeId, Verifier>,
     /// Latest first.
     pub(super) ended: Vec<Verifier>,
+    /// Number of these that options have ended since the last change of the API.
+    pub(super) reversible: usize,
     /// Values of the [`Claims`] with which earlier releases marked the credentials.
     pub(super) claims: Vec<(NodeId, String)>,
 }
@@ -76,6 +78,11 @@ fn values_under(image: &Image, prefix: String) -> impl Iterator<Item = (&str, &s
     let values = image.config(&ConfigResource::cluster()).map(|values| values.range(prefix.clone()..));
     let values = values.into_iter().flatten();
     values.map_while(move |(key, value)| Some((key.strip_prefix(&prefix)?, value.as_str())))
+}
+
+/// True if the options of any node have granted something.
+pub(super) fn has_grants(image: &Image) -> bool {
+    values_under(image, GRANTED.to_owned()).next().is_some()
 }
 
 /// Users who have credentials or a history.
@@ -101,8 +108,9 @@ impl History {
             let of_node = |kind| key.strip_prefix(kind)?.parse::<NodeId>().ok().zip(Verifier::decode(value));
             history.given.extend(of_node("given."));
             history.applied.extend(of_node("applied."));
-            if key == "ended" {
-                history.ended = value.split(';').filter_map(Verifier::decode).collect();
+            if let Some((reversible, verifiers)) = value.split_once(';').filter(|_| key == "ended") {
+                history.reversible = reversible.parse().unwrap_or(0);
+                history.ended = verifiers.split(';').filter_map(Verifier::decode).collect();
             }
         }
         history
@@ -116,17 +124,21 @@ impl History {
         (format!("{}applied.{node}", prefix(&self.user)), options.encode())
     }
 
-    /// Records the end of the credentials of these mechanisms, unless options have never named the user.
-    pub(super) fn ended_entry(&self, hashes: impl Iterator<Item = Hash>) -> Option<Entry> {
+    /// Records a change that ends the credentials of these mechanisms, if they exist.
+    pub(super) fn ended_entry(
+        &self,
+        hashes: impl Iterator<Item = Hash>,
+        is_from_options: bool,
+    ) -> Option<Entry> {
         let ending = hashes.filter_map(|hash| self.credentials.get(&hash));
         let ending: Vec<_> = ending.filter(|one| one.salt.len() <= SALT_BYTES_MAX).collect();
-        if ending.is_empty() || self.given.is_empty() && self.claims.is_empty() {
+        let reversible = if is_from_options { ENDED_MAX.min(self.reversible + ending.len()) } else { 0 };
+        if ending.is_empty() && reversible == self.reversible {
             return None;
         }
-        let earlier = self.ended.iter().filter(|one| !ending.contains(one));
         let all: Vec<_> =
-            ending.iter().copied().chain(earlier).take(ENDED_MAX).map(Verifier::encode).collect();
-        Some((format!("{}ended", prefix(&self.user)), all.join(";")))
+            ending.into_iter().chain(&self.ended).take(ENDED_MAX).map(Verifier::encode).collect();
+        Some((format!("{}ended", prefix(&self.user)), format!("{reversible};{}", all.join(";"))))
     }
 
     /// True if options write their credentials with this salt.
@@ -141,12 +153,15 @@ impl History {
         open.map(|(node, value)| (*node, value.as_str()))
     }
 
+    /// Nodes that have begun to remove the user, and not finished.
+    pub(super) fn being_removed_by(&self) -> impl Iterator<Item = NodeId> {
+        let dropped = self.given.iter().filter(|(_, options)| options.digest.is_none());
+        dropped.filter(|(node, options)| self.applied.get(node) != Some(options)).map(|(node, _)| *node)
+    }
+
     /// Nodes whose options name the user, or have not finished removing it.
     pub(super) fn named_by(&self) -> impl Iterator<Item = NodeId> {
-        let naming = self
-            .given
-            .iter()
-            .filter(|(node, options)| options.digest.is_some() || self.applied.get(node) != Some(options));
-        naming.map(|(node, _)| *node).chain(self.open_claims().map(|(node, _)| node))
+        let naming = self.given.iter().filter(|(_, options)| options.digest.is_some()).map(|(node, _)| *node);
+        naming.chain(self.being_removed_by()).chain(self.open_claims().map(|(node, _)| node))
     }
 }

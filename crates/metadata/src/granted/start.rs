@@ -86,9 +86,12 @@ impl<P: Password> Start<P> {
         };
         let works = stored.values().any(|one| self.matches(one));
         let has_other = stored.values().any(|one| !self.matches(one));
-        if self.is_unchanged() || self.is_earlier(history, works) && !self.is_rollback(image, history) {
-            let outcome = if has_other { Outcome::Mixed } else { Outcome::Unchanged };
-            return (Vec::new(), if works { outcome } else { Outcome::Outdated });
+        // The user's only password always gets both mechanisms.
+        let is_current = works && !has_other;
+        if !is_current
+            && (self.is_unchanged() || self.is_earlier(history, works) && !self.is_rollback(image, history))
+        {
+            return (Vec::new(), if works { Outcome::Mixed } else { Outcome::Outdated });
         }
         let credential = |hash| NewCredential {
             iterations: ITERATIONS.get().cast_signed(),
@@ -125,15 +128,10 @@ impl<P: Password> Start<P> {
             || !works && history.ended.iter().any(|one| self.matches(one))
     }
 
-    /// True if the options of all members agree, and the user's present state stems from options too.
+    /// True if the options of all members have the password again, and the API has not changed the user since it ended.
     fn is_rollback(&self, image: &Image, history: &History) -> bool {
-        let Some(last) = self.before.given.get(&self.node) else { return false };
-        let stems_from_options = if history.credentials.is_empty() {
-            history.applied.get(&self.node).into_iter().chain([last]).any(|one| one.digest.is_none())
-        } else {
-            history.credentials.values().all(|one| history.is_granted(&one.salt))
-        };
-        stems_from_options
+        self.before.given.contains_key(&self.node)
+            && history.ended.iter().take(history.reversible).any(|one| self.matches(one))
             && history.given.iter().all(|(node, one)| !is_member(image, *node) || self.matches(one))
     }
 

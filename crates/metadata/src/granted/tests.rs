@@ -191,6 +191,8 @@ struct Operator {
     files: BTreeMap<NodeId, Option<char>>,
     /// The passwords that files have had.
     known: BTreeSet<char>,
+    /// Those of them that have worked since the last request to the API.
+    reversible: BTreeSet<char>,
     logins: Logins,
 }
 
@@ -209,15 +211,12 @@ impl Operator {
                 let last = self.files.get(&node).copied();
                 if password != last.flatten() {
                     self.files.insert(node, password);
-                    let stems_from_files = match self.logins {
-                        [None, None] => last == Some(None),
-                        [first, _] => {
-                            last.is_some() && first.is_some_and(|first| self.known.contains(&first))
-                        }
-                    };
-                    let is_rollback = stems_from_files && self.files.values().all(|other| *other == password);
+                    let is_rollback = last.is_some()
+                        && password.is_some_and(|password| self.reversible.contains(&password))
+                        && self.files.values().all(|other| *other == password);
                     if password.is_none_or(|password| self.known.insert(password)) || is_rollback {
                         self.logins = [password; 2];
+                        self.reversible.extend(password);
                     }
                 }
                 let is_outdated = password.is_some() && !self.logins.contains(&password);
@@ -229,7 +228,9 @@ impl Operator {
                     self.logins = [None; 2];
                 }
                 self.logins[index] = password;
-                world.api(hash, password);
+                if world.api(hash, password).is_none() {
+                    self.reversible.clear();
+                }
             }
         }
     }
@@ -280,10 +281,10 @@ fn an_upgrade_keeps_what_the_api_changed_before_it() {
             change.into_iter().for_each(|password| world.api_as_released(hash, password));
         }
         let logins = pair.map(|change| change.unwrap_or(Some('a')));
-        let outcome = match (logins.contains(&Some('a')), logins.contains(&Some('x'))) {
-            (true, true) => Outcome::Mixed,
-            (true, false) => Outcome::Unchanged,
-            (false, _) => Outcome::Outdated,
+        let (outcome, logins) = match (logins.contains(&Some('a')), logins.contains(&Some('x'))) {
+            (true, true) => (Outcome::Mixed, logins),
+            (true, false) => (Outcome::Unchanged, [Some('a'); 2]),
+            (false, _) => (Outcome::Outdated, logins),
         };
         for node in [1, 3, 2, 1] {
             assert_eq!((world.start(node, Some('a')), world.logins()), (outcome, logins), "{pair:?}");
@@ -361,7 +362,7 @@ fn nodes_that_start_together_apply_their_edit_in_every_interleaving() {
 
 #[test]
 fn a_start_without_any_user_changes_nothing_that_the_file_cannot_restore() {
-    for change in [None, Some(None), Some(Some('a')), Some(Some('x'))] {
+    for change in [None, Some(None), Some(Some('x'))] {
         let mut world = World::after(TWO);
         if let Some(password) = change {
             world.api(Sha512, password);
@@ -456,6 +457,37 @@ fn a_password_that_the_api_has_set_again_is_not_revoked() {
 }
 
 #[test]
+fn a_start_restores_the_other_mechanism_if_the_api_has_set_the_same_password() {
+    let mut world = World::after(TWO);
+    world.api(Sha512, Some('a'));
+    assert_eq!((world.start(1, Some('a')), world.logins()), (Outcome::Unchanged, [Some('a'); 2]));
+}
+
+#[test]
+fn a_line_that_is_dropped_and_put_back_does_not_undo_the_api() {
+    for change in [None, Some('x')] {
+        let mut world = World::after(&[(1, Some('a'))]);
+        world.api(Sha512, change);
+        world.start(1, None);
+        assert_eq!((world.start(1, Some('a')), world.logins()), (Outcome::Outdated, [None; 2]));
+    }
+}
+
+#[test]
+fn a_file_that_first_names_a_user_of_the_api_does_not_undo_a_change() {
+    for change in [None, Some('x')] {
+        let mut world = World::new();
+        let image = &world.controller.image;
+        let admin = History::of(image, &Claims::of(image, 1), "admin");
+        let given = Start::new(image, admin, (1, true), Some('c'), [0; 16]).unwrap().given().unwrap();
+        world.send(Step::Record(given));
+        world.api(Sha512, Some('a'));
+        world.api(Sha512, change);
+        assert_eq!((world.start(1, Some('a')), world.logins()), (Outcome::Outdated, [None, change]));
+    }
+}
+
+#[test]
 fn the_stored_keys_never_change() {
     let mut world = World::new();
     for (node, password) in [(1, Some('a')), (2, Some('a')), (1, None)] {
@@ -467,5 +499,5 @@ fn the_stored_keys_never_change() {
     let verifier = "1,AAAAAAAAAAAAAAAAAAAAAQ,4096,k-2dnJP5UXT_3BoRrubA0A";
     assert_eq!(["given.2", "applied.2"].map(value), [verifier; 2]);
     assert_eq!(["given.1", "applied.1"].map(value), ["1,AAAAAAAAAAAAAAAAAAAAAQ,4096,"; 2]);
-    assert!(value("ended").starts_with(&format!("{verifier};2,")));
+    assert!(value("ended").starts_with(&format!("2;{verifier};2,")));
 }

@@ -97,7 +97,7 @@ fn only_an_edit_of_the_file_overrides_the_api() {
     }
     site.restart("1", "bob:hunter1", &mut broker);
     assert_eq!(ways(&broker, "hunter2"), EVERY_WAY);
-    expect_log(&broker, "does not work");
+    expect_log(&broker, "is outdated");
     site.restart("1", "bob:hunter3", &mut broker);
     assert_eq!(ways(&broker, "hunter3"), EVERY_WAY);
     expect_log(&broker, "replaced the password");
@@ -113,7 +113,7 @@ fn a_node_with_an_outdated_file_does_not_bring_a_user_back() {
     second.restart();
     for node in [second, site.join("3", "bob:hunter1", &first)] {
         assert_eq!(ways(&node, "hunter1"), "");
-        expect_log(&node, "does not work");
+        expect_log(&node, "is outdated");
     }
 }
 

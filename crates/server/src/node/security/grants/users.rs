@@ -126,7 +126,7 @@ fn log(user: &str, outcome: Outcome) {
         ),
         Outcome::Outdated => klamm_base::warn!(
             ?user,
-            "the password of --user or --users-file does not work, as kafka-configs or another node has since changed \
+            "the password of --user or --users-file is outdated, as kafka-configs or another node has since changed \
              it or removed the user: give this node the current password or a new one, or drop the user. To return to this \
              one, set it with kafka-configs"
         ),
