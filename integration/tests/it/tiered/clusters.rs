@@ -17,9 +17,9 @@ use integration::transactions::{self, Work, under_transactions};
 use integration::{Klamm, committed, http, until};
 
 const TOPIC: &str = "orders";
-/// Closes a segment twice a second, and deletes it locally as soon as it is copied.
+/// Closes a segment every second, and deletes it locally as soon as it is copied. A loaded machine cannot copy more.
 const TIERED: [(&str, &str); 3] =
-    [("remote.storage.enable", "true"), ("segment.ms", "500"), ("local.retention.ms", "500")];
+    [("remote.storage.enable", "true"), ("segment.ms", "1000"), ("local.retention.ms", "500")];
 
 fn tiered(layout: Layout) -> Layout {
     layout.quick().with(INTERVAL.0, INTERVAL.1).with(METADATA_PARTITIONS.0, METADATA_PARTITIONS.1)
