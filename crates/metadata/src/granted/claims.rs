@@ -22,7 +22,7 @@ use klamm_security::acl::Acl;
 pub(super) const PENDING: &str = "pending";
 /// Value for an item that a node's options name, but that none is known to have written. It lets the node revoke the item
 /// once another one proves that, as from the `granted.json` of a node that is upgraded later.
-pub(super) const NAMED: &str = "named";
+const NAMED: &str = "named";
 
 /// Digest of a user and mechanism, or of an ACL.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

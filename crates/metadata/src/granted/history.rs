@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | `given.<node>` | the [`Verifier`] of the node's options | that node, before it changes a credential |
 //! | `applied.<node>` | the same | that node, afterwards |
+//! | `upgraded.<node>` | the same, at its first start after a release that recorded no ended credentials | that node, once |
 //! | `ended` | [`History::reversible`], and the verifiers of the latest credentials that were replaced or deleted | the controller |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -61,6 +62,7 @@ pub struct History {
     /// A node keeps its salt, and uses it for its credentials too. That tells them from an administrator's.
     pub(super) given: BTreeMap<NodeId, Verifier>,
     pub(super) applied: BTreeMap<NodeId, Verifier>,
+    pub(super) upgraded: BTreeMap<NodeId, Verifier>,
     /// Latest first.
     pub(super) ended: Vec<Verifier>,
     /// Number of these that options have ended since the last change of the API.
@@ -108,6 +110,7 @@ impl History {
             let of_node = |kind| key.strip_prefix(kind)?.parse::<NodeId>().ok().zip(Verifier::decode(value));
             history.given.extend(of_node("given."));
             history.applied.extend(of_node("applied."));
+            history.upgraded.extend(of_node("upgraded."));
             if let Some((reversible, verifiers)) = value.split_once(';').filter(|_| key == "ended") {
                 history.reversible = reversible.parse().unwrap_or(0);
                 history.ended = verifiers.split(';').filter_map(Verifier::decode).collect();
@@ -120,8 +123,10 @@ impl History {
         (format!("{}given.{node}", prefix(&self.user)), options.encode())
     }
 
-    pub(super) fn applied_entry(&self, node: NodeId, options: &Verifier) -> Entry {
-        (format!("{}applied.{node}", prefix(&self.user)), options.encode())
+    pub(super) fn applied_entries(&self, node: NodeId, options: &Verifier) -> Vec<Entry> {
+        let is_upgrade = self.open_claims().any(|(owner, _)| owner == node);
+        let kinds = is_upgrade.then_some("upgraded").into_iter().chain(["applied"]);
+        kinds.map(|kind| (format!("{}{kind}.{node}", prefix(&self.user)), options.encode())).collect()
     }
 
     /// Records a change that ends the credentials of these mechanisms, if they exist.

@@ -3,7 +3,7 @@
 //!
 //! A password has several writers: the options of each node, and the API. Three rules decide between them:
 //!
-//! 1. A node changes or removes a password only if its options have changed since its last start.
+//! 1. A node acts on a user only if its options have changed since its last start.
 //! 2. A password that the user had before may come from a stale file. It applies only as a rollback on which all
 //!    nodes agree, and a rollback undoes no change of the API.
 //! 3. While options name a user, replacing or deleting one credential through the API removes the other.

@@ -5,7 +5,7 @@
 
 use std::num::NonZeroU32;
 
-use super::claims::{NAMED, PENDING, fingerprint};
+use super::claims::{PENDING, fingerprint};
 use super::history::{Entry, History, Verifier};
 use super::{HASHES, ITERATIONS, is_member};
 use crate::Image;
@@ -70,9 +70,9 @@ impl<P: Password> Start<P> {
         (!self.is_recorded()).then(|| self.before.given_entry(self.node, &self.options))
     }
 
-    /// The key to store after the changes.
-    pub fn applied(&self) -> Option<Entry> {
-        (!self.is_recorded()).then(|| self.before.applied_entry(self.node, &self.options))
+    /// The keys to store after the changes.
+    pub fn applied(&self) -> Vec<Entry> {
+        if self.is_recorded() { Vec::new() } else { self.before.applied_entries(self.node, &self.options) }
     }
 
     /// Decides on the credentials. The history has to show [`Self::given`].
@@ -113,18 +113,19 @@ impl<P: Password> Start<P> {
 
     /// True unless the options are known to differ from those of the node's last start.
     fn is_unchanged(&self) -> bool {
-        let claims: Vec<_> = salts_claimed_by(&self.before, self.node).collect();
+        let own = self.before.open_claims().filter(|(node, value)| *node == self.node && *value != PENDING);
+        let claims: Vec<_> = own.map(|(_, value)| value).collect();
         if claims.is_empty() {
             return self.is_recorded();
         }
-        // An earlier release recorded only the salts of its credentials, which may be gone.
+        // An earlier release recorded at most the salts of its credentials, which may be gone.
         let known = self.before.credentials.values().chain(&self.before.ended);
         known.filter(|one| claims.contains(&fingerprint(&one.salt).as_str())).all(|one| self.matches(one))
     }
 
     /// True if a node has already applied the password, or the user has lost it.
     fn is_earlier(&self, history: &History, works: bool) -> bool {
-        history.applied.values().any(|one| self.matches(one))
+        history.applied.values().chain(history.upgraded.values()).any(|one| self.matches(one))
             || !works && history.ended.iter().any(|one| self.matches(one))
     }
 
@@ -144,12 +145,6 @@ impl<P: Password> Start<P> {
 fn digest(password: &impl Password, like: &Verifier) -> String {
     let salted = password.salted(like.hash, &like.salt, like.iterations);
     fingerprint(&Credential::from_salted(like.hash, &salted, Vec::new(), like.iterations).stored_key)
-}
-
-/// Fingerprints of the salts that a node claimed, if its last start was one of an earlier release.
-fn salts_claimed_by(history: &History, node: NodeId) -> impl Iterator<Item = &str> {
-    let own = history.open_claims().filter(move |(owner, _)| *owner == node);
-    own.map(|(_, value)| value).filter(|value| ![PENDING, NAMED].contains(value))
 }
 
 /// True if a node whose options do not name a user removes it.

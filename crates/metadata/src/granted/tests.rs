@@ -139,7 +139,9 @@ impl World {
         }
         let Some(start) = start.take() else { return false };
         let (changes, result) = start.changes(&self.controller.image, &self.history());
-        steps.extend(changes.into_iter().map(Step::Alter).chain(start.applied().map(Step::Record)).rev());
+        steps.extend(
+            changes.into_iter().map(Step::Alter).chain(start.applied().into_iter().map(Step::Record)).rev(),
+        );
         *outcome = Some(result);
         true
     }
@@ -294,8 +296,22 @@ fn an_upgrade_keeps_what_the_api_changed_before_it() {
             world.controller.image = upgraded.clone();
             world.start(2, password);
             assert_eq!(world.logins(), [password; 2], "{pair:?}");
+            for (node, given) in [(1, password), (3, password), (4, Some('a'))] {
+                world.start(node, given);
+            }
+            assert_eq!(world.logins(), [password; 2], "a new node after {pair:?}");
         }
     }
+}
+
+#[test]
+fn an_upgrade_keeps_the_change_of_a_user_whom_options_only_named() {
+    let mut world = World::new();
+    world.api_as_released(Sha512, Some('x'));
+    let mut claims = Claims::of(&world.controller.image, 1);
+    claims.name(Item::credential(USER, Sha512.code()));
+    world.send(Step::Record((claims.take_changes().remove(0).0, "named".to_owned())));
+    assert_eq!((world.start(1, Some('a')), world.logins()), (Outcome::Outdated, [None, Some('x')]));
 }
 
 #[test]

@@ -39,7 +39,7 @@ pub(super) async fn store(
     if starts.is_empty() {
         return Ok(());
     }
-    let applied = starts.iter().filter_map(Start::applied).collect();
+    let applied = starts.iter().flat_map(Start::applied).collect();
     let announced = starts.iter().filter_map(Start::given).collect();
     store_keys(handles, announced, timeout_ms).await?;
     let before = handles.metadata.image();
