@@ -14,9 +14,9 @@ use integration::{Klamm, until};
 use serde_json::Value;
 
 const PATIENCE: Duration = Duration::from_secs(120);
-/// Shorter than in `grafana/prometheus.yml`, so that rates can be computed soon.
-const SCRAPE_INTERVAL: &str = "250ms";
-const RATE_INTERVAL: &str = "5s";
+/// Shorter than in `grafana/prometheus.yml`, so that rates can be computed soon. Prometheus also limits a scrape to it.
+const SCRAPE_INTERVAL: &str = "2s";
+const RATE_INTERVAL: &str = "20s";
 
 /// Background process, killed when dropped.
 struct Background(Child);
