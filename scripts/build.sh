@@ -18,7 +18,7 @@ has_memory_for_both() {
 
 if [ -f "$rocksdb/librocksdb.a" ]; then exec "${build[@]}"; fi
 
-echo "The first build takes about 28 CPU-minutes on a 2.0 GHz Xeon, which is 15 minutes with two cores."
+echo "The first build takes 36 CPU-minutes on a 2.0 GHz Xeon, which is about 20 minutes with two cores."
 echo "[1/3] Downloading the dependencies."
 cargo fetch --locked --quiet
 echo "[2/3] Compiling RocksDB and the Rust crates."
