@@ -5,6 +5,7 @@
 //! | `given.<node>` | the [`Verifier`] of the node's options | that node, before it changes a credential |
 //! | `applied.<node>` | the same | that node, afterwards |
 //! | `upgraded.<node>` | the same, at its first start after a release that recorded no ended credentials | that node, once |
+//! | `directory.<node>` | the id of its data directory | that node, afterwards |
 //! | `ended` | [`History::reversible`], and the verifiers of the latest credentials that were replaced or deleted | the controller |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,6 +13,7 @@ use std::num::NonZeroU32;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
+use uuid::Uuid;
 
 use super::HASHES;
 use super::claims::{Claims, Item, fingerprint};
@@ -63,6 +65,7 @@ pub struct History {
     pub(super) given: BTreeMap<NodeId, Verifier>,
     pub(super) applied: BTreeMap<NodeId, Verifier>,
     pub(super) upgraded: BTreeMap<NodeId, Verifier>,
+    pub(super) directories: BTreeMap<NodeId, Uuid>,
     /// Latest first.
     pub(super) ended: Vec<Verifier>,
     /// Number of these that options have ended since the last change of the API.
@@ -111,6 +114,9 @@ impl History {
             history.given.extend(of_node("given."));
             history.applied.extend(of_node("applied."));
             history.upgraded.extend(of_node("upgraded."));
+            if let Some(node) = key.strip_prefix("directory.") {
+                history.directories.extend(node.parse::<NodeId>().ok().zip(value.parse::<Uuid>().ok()));
+            }
             if let Some((reversible, verifiers)) = value.split_once(';').filter(|_| key == "ended") {
                 history.reversible = reversible.parse().unwrap_or(0);
                 history.ended = verifiers.split(';').filter_map(Verifier::decode).collect();
@@ -127,6 +133,10 @@ impl History {
         let is_upgrade = self.open_claims().any(|(owner, _)| owner == node);
         let kinds = is_upgrade.then_some("upgraded").into_iter().chain(["applied"]);
         kinds.map(|kind| (format!("{}{kind}.{node}", prefix(&self.user)), options.encode())).collect()
+    }
+
+    pub(super) fn directory_entry(&self, node: NodeId, directory: Uuid) -> Entry {
+        (format!("{}directory.{node}", prefix(&self.user)), directory.to_string())
     }
 
     /// Records a change that ends the credentials of these mechanisms, if they exist.

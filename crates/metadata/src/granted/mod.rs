@@ -1,5 +1,5 @@
 //! What the options of the nodes (`--user`, `--users-file` and `--allow`) have granted, in internal keys of the cluster's
-//! configuration. Snapshots and backups keep these keys, and a node's disk plays no part.
+//! configuration. Snapshots and backups keep these keys.
 //!
 //! A password has several writers: the options of each node, and the API. Three rules decide between them:
 //!

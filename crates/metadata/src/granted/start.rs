@@ -5,6 +5,8 @@
 
 use std::num::NonZeroU32;
 
+use uuid::Uuid;
+
 use super::claims::{PENDING, fingerprint};
 use super::history::{Entry, History, Verifier};
 use super::{HASHES, ITERATIONS, is_member};
@@ -35,6 +37,7 @@ pub enum Outcome {
 /// One user in one start of a node.
 pub struct Start<P> {
     node: NodeId,
+    directory: Uuid,
     /// `None` if the options have dropped the user.
     password: Option<P>,
     options: Verifier,
@@ -46,7 +49,7 @@ impl<P: Password> Start<P> {
     pub fn new(
         image: &Image,
         before: History,
-        (node, has_users): (NodeId, bool),
+        (node, directory, has_users): (NodeId, Uuid, bool),
         password: Option<P>,
         salt: [u8; 16],
     ) -> Option<Self> {
@@ -58,7 +61,7 @@ impl<P: Password> Start<P> {
         let salt = known.map_or_else(|| salt.to_vec(), |known| known.salt.clone());
         let mut options = Verifier { hash: Hash::Sha256, salt, iterations: ITERATIONS, digest: None };
         options.digest = password.as_ref().map(|password| digest(password, &options));
-        Some(Self { node, password, options, before })
+        Some(Self { node, directory, password, options, before })
     }
 
     pub fn user(&self) -> &str {
@@ -72,7 +75,12 @@ impl<P: Password> Start<P> {
 
     /// The keys to store after the changes.
     pub fn applied(&self) -> Vec<Entry> {
-        if self.is_recorded() { Vec::new() } else { self.before.applied_entries(self.node, &self.options) }
+        let mut entries = Vec::new();
+        if !self.is_recorded() {
+            entries = self.before.applied_entries(self.node, &self.options);
+        }
+        entries.extend(self.is_new().then(|| self.before.directory_entry(self.node, self.directory)));
+        entries
     }
 
     /// Decides on the credentials. The history has to show [`Self::given`].
@@ -104,6 +112,11 @@ impl<P: Password> Start<P> {
         (changes.collect(), if has_other { Outcome::Replaced } else { outcome })
     }
 
+    /// True for a new, rebuilt or restored node. Its options were not edited from those of an earlier start.
+    fn is_new(&self) -> bool {
+        self.before.directories.get(&self.node) != Some(&self.directory)
+    }
+
     /// True if the node's last start had the same options, and finished.
     fn is_recorded(&self) -> bool {
         [&self.before.given, &self.before.applied]
@@ -131,7 +144,7 @@ impl<P: Password> Start<P> {
 
     /// True if the options of all members have the password again, and the API has not changed the user since it ended.
     fn is_rollback(&self, image: &Image, history: &History) -> bool {
-        self.before.given.contains_key(&self.node)
+        !self.is_new()
             && history.ended.iter().take(history.reversible).any(|one| self.matches(one))
             && history.given.iter().all(|(node, one)| !is_member(image, *node) || self.matches(one))
     }

@@ -1,7 +1,6 @@
 //! Orders of starts and API requests, on the real controller core.
 //!
-//! A start reads only the metadata. A node with a replaced disk is therefore a restart, and a restore is an earlier image
-//! with later options: both are among the orders.
+//! A start reads only the metadata and the id of its directory, so a restore is an earlier image with later options.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,11 +42,12 @@ struct Running(Option<Start<char>>, Vec<Step>, Option<Outcome>);
 struct World {
     controller: Model,
     salts: u128,
+    directory: uuid::Uuid,
 }
 
 impl World {
     fn new() -> Self {
-        Self { controller: Model::with_brokers(&[1, 2, 3]), salts: 0 }
+        Self { controller: Model::with_brokers(&[1, 2, 3]), salts: 0, directory: uuid::Uuid::nil() }
     }
 
     /// Nodes 1 and 2 have started with the password `a` under commit cd406845.
@@ -126,7 +126,13 @@ impl World {
 
     fn begin(&mut self, node: NodeId, password: Option<char>, has_users: bool) -> Running {
         let salt = self.salt();
-        let start = Start::new(&self.controller.image, self.history(), (node, has_users), password, salt);
+        let start = Start::new(
+            &self.controller.image,
+            self.history(),
+            (node, self.directory, has_users),
+            password,
+            salt,
+        );
         let steps = start.iter().filter_map(Start::given).map(Step::Record).collect();
         Running(start, steps, None)
     }
@@ -335,7 +341,7 @@ const EDITS: [(Starts, Option<char>); 5] = [
     (&[(1, Some('a')), (2, Some('a')), (1, None), (2, None)], Some('a')),
 ];
 /// Number of steps of the longest start.
-const STEPS: usize = 5;
+const STEPS: usize = 6;
 
 #[test]
 fn a_start_that_crashes_at_any_step_is_completed_or_undone_by_the_next() {
@@ -495,11 +501,26 @@ fn a_file_that_first_names_a_user_of_the_api_does_not_undo_a_change() {
         let mut world = World::new();
         let image = &world.controller.image;
         let admin = History::of(image, &Claims::of(image, 1), "admin");
-        let given = Start::new(image, admin, (1, true), Some('c'), [0; 16]).unwrap().given().unwrap();
+        let given = Start::new(image, admin, (1, world.directory, true), Some('c'), [0; 16])
+            .unwrap()
+            .given()
+            .unwrap();
         world.send(Step::Record(given));
         world.api(Sha512, Some('a'));
         world.api(Sha512, change);
         assert_eq!((world.start(1, Some('a')), world.logins()), (Outcome::Outdated, [None, change]));
+    }
+}
+
+#[test]
+fn a_rebuilt_node_with_a_stale_file_rolls_nothing_back() {
+    for edit in [Some('b'), None] {
+        let mut world = World::after(TWO);
+        world.start(1, edit);
+        world.directory = uuid::Uuid::max();
+        for node in [1, 1, 2] {
+            assert_eq!((world.start(node, Some('a')), world.logins()), (Outcome::Outdated, [edit; 2]));
+        }
     }
 }
 

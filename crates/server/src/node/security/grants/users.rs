@@ -4,6 +4,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
+use uuid::Uuid;
+
 use super::{failed, requests, retry, wait_until};
 use crate::node::BrokerHandles;
 use klamm_base::types::NodeId;
@@ -35,7 +37,8 @@ pub(super) async fn store(
     timeout_ms: i64,
 ) -> Result<(), ConfigError> {
     let (node, image, given) = (handles.node_id, handles.metadata.image(), given.to_vec());
-    let starts = hashing(move || begin(&image, node, &given)).await?;
+    let directory = handles.metadata.directory_id();
+    let starts = hashing(move || begin(&image, node, directory, &given)).await?;
     if starts.is_empty() {
         return Ok(());
     }
@@ -79,7 +82,7 @@ async fn store_keys(
     wait_until(handles, timeout_ms, shows_all).await
 }
 
-fn begin(image: &Image, node: NodeId, given: &[(String, String)]) -> Vec<Start<Cached>> {
+fn begin(image: &Image, node: NodeId, directory: Uuid, given: &[(String, String)]) -> Vec<Start<Cached>> {
     let claims = Claims::of(image, node);
     let mut users: BTreeMap<_, _> = granted::users(image).into_iter().map(|user| (user, None)).collect();
     users.extend(
@@ -89,7 +92,7 @@ fn begin(image: &Image, node: NodeId, given: &[(String, String)]) -> Vec<Start<C
         Start::new(
             image,
             History::of(image, &claims, &user),
-            (node, !given.is_empty()),
+            (node, directory, !given.is_empty()),
             password,
             rand::random(),
         )
