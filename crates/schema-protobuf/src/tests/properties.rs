@@ -119,7 +119,14 @@ proptest! {
         for edits in mutations {
             let bytes = mutated(payload[1..].to_vec(), &edits);
             let is_read = prost_reflect::DynamicMessage::decode(descriptor.clone(), bytes.as_slice()).is_ok();
-            prop_assert_eq!(RECORD.validate(&super::first(&bytes)).is_ok(), is_read);
+            let validated = RECORD.validate(&super::first(&bytes));
+            // prost-reflect does not check the wire type of a map entry.
+            let is_mistyped_entry = validated.as_ref().is_err_and(|error| {
+                let field = error.path.rsplit('.').next().unwrap_or_default();
+                error.description.starts_with("expected a length-delimited value")
+                    && ["g[", "fields["].iter().any(|map| field.starts_with(map))
+            });
+            prop_assert!(validated.is_ok() == is_read || is_mistyped_entry, "{validated:?} for {bytes:02x?}");
             prop_assert!(RECORD.decode(&super::first(&bytes)).is_err() || is_read);
         }
     }
