@@ -211,7 +211,7 @@ impl<'a> Comparison<'a> {
         }
         let (old_fields, new_fields) = (by_number(old), by_number(new));
         let (old_file, new_file) = self.files();
-        new.oneofs.iter().for_each(|oneof| self.exclusivity(oneof, &old_fields));
+        new.oneofs.iter().for_each(|oneof| self.exclusivity(oneof, &old_fields, &new_fields));
         // A oneof can only be removed as a whole: with its name and all its fields.
         let kept = old_fields.iter().filter(|(number, _)| new_fields.contains_key(number));
         let kept_oneofs: HashSet<_> = kept
@@ -253,10 +253,12 @@ impl<'a> Comparison<'a> {
     }
 
     /// Reports a oneof of the reader with fields that the writer can set together.
-    fn exclusivity(&mut self, oneof: &Oneof, written: &Fields<'a>) {
+    fn exclusivity(&mut self, oneof: &Oneof, written: &Fields<'a>, read: &Fields<'a>) {
         let known: Vec<_> = oneof
             .fields
             .iter()
+            // Of fields with the same number, the same one has to count in both schemas.
+            .filter(|field| read.get(&field.number).is_some_and(|(_, home)| *home == Some(&oneof.name)))
             .filter_map(|field| Some((&field.name, written.get(&field.number)?.1)))
             .collect();
         let [(first, home), others @ ..] = &known[..] else { return };

@@ -106,7 +106,12 @@ impl Records {
     }
 
     pub fn descriptor(&self, name: &str) -> Result<MessageDescriptor, Fault> {
-        self.pool.get_message_by_name(name).ok_or_else(|| Fault::no_message(name))
+        // The lookup drops one leading dot, which can be part of the package.
+        let found = self
+            .pool
+            .get_message_by_name(name)
+            .or_else(|| self.pool.get_message_by_name(&format!(".{name}")));
+        found.ok_or_else(|| Fault::no_message(name))
     }
 
     /// Estimated bytes. Descriptors take about twelve times as many as their layout.

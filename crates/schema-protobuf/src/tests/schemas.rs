@@ -175,3 +175,16 @@ fn records_follow_the_features_of_an_edition() {
         );
     }
 }
+
+#[test]
+fn a_schema_that_repeats_a_number_in_two_oneofs_can_read_itself() {
+    let text =
+        "syntax = 'proto3'; message M { oneof x { int32 a = 1; int32 b = 2; } oneof y { int32 c = 2; } }";
+    assert!(parse(text).unwrap().can_read(&parse(text).unwrap(), Policy::Strict).unwrap().is_empty());
+}
+
+#[test]
+fn records_decode_in_a_package_with_a_leading_dot() {
+    let schema = parse("syntax = 'proto3'; package .p; message M { int32 a = 1; }").unwrap();
+    assert_eq!(schema.decode(&[0, 8, 7]).unwrap(), r#"{"a":7}"#);
+}
