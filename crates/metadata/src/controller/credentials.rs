@@ -1,6 +1,7 @@
 //! Changes of SCRAM credentials (`ScramControlManager`). The log contains keys with which a password can be
 //! verified, but not the salted password.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
 use super::topics::config_record;
@@ -8,7 +9,7 @@ use super::{Context, Decision};
 use crate::ConfigResource;
 use crate::command::{CredentialChange, NewCredential};
 use crate::granted::claims::Claims;
-use crate::granted::{History, api};
+use crate::granted::{History, Password, api};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_records::metadata_record::{Record, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
 use klamm_security::principal::NODE_USER;
@@ -34,10 +35,12 @@ pub fn record(new: InitialCredential) -> Record {
 }
 
 /// Sets and removes credentials; returns one result for each user. A user who is listed twice keeps the present
-/// credential. A user of the nodes' options can also lose the credential of the other mechanism.
+/// credential. A user of the nodes' options can also lose the credential of the other mechanism. `passwords` are those
+/// of the controller's options, by user.
 pub fn alter(
     context: &Context<'_>,
     changes: &[CredentialChange],
+    passwords: &BTreeMap<String, impl Password>,
 ) -> Decision<Vec<(String, Result<(), ApiError>)>> {
     let claims = Claims::of(context.image, context.settings.node_id);
     let mut decided: Vec<(&str, Result<Vec<Record>, ApiError>)> = Vec::new();
@@ -48,7 +51,9 @@ pub fn alter(
                 let why = "A user credential cannot be altered twice in the same request";
                 *twice = refuse(ErrorCode::DuplicateResource, why);
             }
-            None => decided.push((&change.user, alter_one(context, &claims, change))),
+            None => {
+                decided.push((&change.user, alter_one(context, &claims, change, passwords.get(&change.user))))
+            }
         }
     }
     let mut records = Vec::new();
@@ -62,6 +67,7 @@ fn alter_one(
     context: &Context<'_>,
     claims: &Claims,
     change: &CredentialChange,
+    known: Option<&impl Password>,
 ) -> Result<Vec<Record>, ApiError> {
     let CredentialChange { user, mechanism, new } = change;
     if context.image.metadata_version().unwrap_or(0) < SINCE {
@@ -74,8 +80,20 @@ fn alter_one(
         return refuse(ErrorCode::UnsupportedSaslMechanism, "Unknown SCRAM mechanism");
     };
     let history = History::of(context.image, claims, user);
-    let effects = api::effects(context.image, &history, hash, new.as_ref().map(|new| &new.salt[..]));
-    let own = (!effects.is_void).then(|| requested(context, user.clone(), hash, new.as_ref())).transpose()?;
+    let new = new.as_ref().map(|new| validated(user, hash, new)).transpose()?;
+    let effects = api::effects(context.image, &history, hash, new.clone(), known);
+    let exists = context.image.security.credentials_of(user).any(|(stored, _)| stored == hash.code());
+    let own = match new {
+        Some(credential) => Some(record(InitialCredential { user: user.clone(), hash, credential })),
+        None if exists => Some(removal(user.clone(), hash)),
+        None if effects.is_void => None,
+        None => {
+            return refuse(
+                ErrorCode::ResourceNotFound,
+                "Attempt to delete a user credential that does not exist",
+            );
+        }
+    };
     let other = effects.removed.map(|other| removal(user.clone(), other));
     let entry = |(key, value)| Record::from(config_record(&ConfigResource::cluster(), key, Some(value)));
     Ok(own.into_iter().chain(other).chain(effects.ended.map(entry)).collect())
@@ -85,21 +103,8 @@ fn removal(name: String, hash: Hash) -> Record {
     RemoveUserScramCredentialRecord { name, mechanism: hash.code(), ..Default::default() }.into()
 }
 
-fn requested(
-    context: &Context<'_>,
-    name: String,
-    hash: Hash,
-    new: Option<&NewCredential>,
-) -> Result<Record, ApiError> {
-    let Some(NewCredential { iterations, salt, salted_password }) = new else {
-        if !context.image.security.credentials_of(&name).any(|(known, _)| known == hash.code()) {
-            return refuse(
-                ErrorCode::ResourceNotFound,
-                "Attempt to delete a user credential that does not exist",
-            );
-        }
-        return Ok(removal(name, hash));
-    };
+fn validated(name: &str, hash: Hash, new: &NewCredential) -> Result<Credential, ApiError> {
+    let NewCredential { iterations, salt, salted_password } = new;
     if name == NODE_USER {
         return refuse(
             ErrorCode::UnacceptableCredential,
@@ -113,8 +118,7 @@ fn requested(
     if iterations.get() > ITERATIONS_MAX {
         return refuse(ErrorCode::UnacceptableCredential, "Too many iterations");
     }
-    let credential = Credential::from_salted(hash, salted_password, salt.to_vec(), iterations);
-    Ok(record(InitialCredential { user: name, hash, credential }))
+    Ok(Credential::from_salted(hash, salted_password, salt.to_vec(), iterations))
 }
 
 fn refuse<T>(code: ErrorCode, why: &str) -> Result<T, ApiError> {
@@ -135,6 +139,13 @@ mod tests {
         "AQsABmFsaWNlAgQBAgNBq/EreRKSGUIZR1UPD9pyHj4eq8GuP1KxYzXZOS16ZLrWijQE6Fp8ceuj/VrrTV345ifSJhnOL3d2XVYHhjjDv0HvMNwkhjlU\
          HSJA3Z1GqFXUBnwoSM6WsvEQLny/8cjwFhCHmHREFmcfVSkXDBw7mqeSRN7oiMyUqNBxVk/xXONEAAAgAAA=",
     ];
+
+    fn alter(
+        context: &Context<'_>,
+        changes: &[CredentialChange],
+    ) -> Decision<Vec<(String, Result<(), ApiError>)>> {
+        super::alter(context, changes, &BTreeMap::<_, String>::new())
+    }
 
     fn set(user: &str, mechanism: i8, iterations: i32) -> CredentialChange {
         let salted_password = (0..32 * u8::try_from(mechanism.clamp(1, 2)).unwrap_or(1)).collect();

@@ -1,13 +1,14 @@
 //! What a change of one credential means for a user of the options.
 //!
 //! Such a user has one password for both mechanisms. A request has the salted password of only one, so the controller
-//! cannot update the other credential, and removes it.
+//! cannot update the other credential, and removes it. Hashes with different salts can be compared only through their
+//! password, and the controller knows only the one in its own options.
 
 use super::claims::PENDING;
-use super::history::{Entry, History, has_grants};
+use super::history::{Entry, History, Password, Verifier, has_grants};
 use super::is_member;
 use crate::Image;
-use klamm_security::sasl::scram::Hash;
+use klamm_security::sasl::scram::{Credential, Hash};
 
 /// Differences from Apache Kafka's handling of the change.
 pub(crate) struct Effects {
@@ -18,8 +19,16 @@ pub(crate) struct Effects {
     pub ended: Option<Entry>,
 }
 
-/// Effects of setting a credential with this salt, or of deleting it.
-pub(crate) fn effects(image: &Image, history: &History, hash: Hash, salt: Option<&[u8]>) -> Effects {
+/// Effects of setting a credential, or of deleting it. `known` is the user's password in the controller's options.
+pub(crate) fn effects(
+    image: &Image,
+    history: &History,
+    hash: Hash,
+    new: Option<Credential>,
+    known: Option<&impl Password>,
+) -> Effects {
+    let new = new.map(|new| Verifier::of(hash, new));
+    let salt = new.as_ref().map(|new| &new.salt);
     let is_named = history.named_by().any(|node| is_member(image, node));
     // A starting node writes both credentials. One of an earlier release does not announce its salt.
     let is_written_by_options = salt.is_some_and(|salt| {
@@ -27,16 +36,22 @@ pub(crate) fn effects(image: &Image, history: &History, hash: Hash, salt: Option
             || history.open_claims().any(|(node, value)| value == PENDING && is_member(image, node))
     });
     let exists = history.credentials.contains_key(&hash);
-    // Adding the second mechanism completes an earlier change of the API.
-    let other = history.credentials.values().find(|other| other.hash != hash);
-    let other = other.filter(|other| is_named && exists || history.is_granted(&other.salt));
-    let removed = other.filter(|_| !is_written_by_options).map(|other| other.hash);
+    let is_known = |one: &Verifier| known.map(|password| one.digest_of(password)) == one.digest;
+    let is_outdated = |other: &&Verifier| match (new.as_ref().map(is_known), is_known(other)) {
+        (Some(true), true) => false,
+        (Some(true), false) | (Some(false), true) => true,
+        // Adding the second mechanism completes an earlier change of the API.
+        _ => is_named && exists || history.is_granted(&other.salt),
+    };
+    let other = history.credentials.values().find(|other| other.hash != hash && !is_written_by_options);
+    let removed = other.filter(is_outdated).map(|other| other.hash);
     // Scripts delete the mechanisms one by one.
     let is_void = is_named && salt.is_none() && !exists;
     let is_removed_by_options =
         salt.is_none() && history.being_removed_by().any(|node| is_member(image, node));
     // Also for users that no start has named: a users file may already have their password.
-    let ended = history
-        .ended_entry([hash].into_iter().chain(removed), is_written_by_options || is_removed_by_options);
-    Effects { is_void, removed, ended: ended.filter(|_| has_grants(image)) }
+    let ended = has_grants(image).then(|| {
+        history.ended_entry([hash].into_iter().chain(removed), is_written_by_options || is_removed_by_options)
+    });
+    Effects { is_void, removed, ended: ended.flatten() }
 }

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | `given.<node>` | the [`Verifier`] of the node's options | that node, before it changes a credential |
 //! | `applied.<node>` | the same | that node, afterwards |
-//! | `upgraded.<node>` | the same, at its first start after a release that recorded no ended credentials | that node, once |
+//! | `upgraded.<node>` | the same and the credentials of options, at its first start after a release that recorded no ended credentials | that node, once |
 //! | `directory.<node>` | the id of its data directory | that node, afterwards |
 //! | `ended` | [`History::reversible`], and the verifiers of the latest credentials that were replaced or deleted | the controller |
 
@@ -20,7 +20,7 @@ use super::claims::{Claims, Item, fingerprint};
 use crate::image::{ConfigResource, Image};
 use klamm_base::types::NodeId;
 use klamm_config::dynamic::GRANTED;
-use klamm_security::sasl::scram::Hash;
+use klamm_security::sasl::scram::{Credential, Hash};
 
 /// Limits of the ended credentials that are remembered. Clients use salts of at most 64 bytes.
 const ENDED_MAX: usize = 64;
@@ -28,6 +28,18 @@ const SALT_BYTES_MAX: usize = 256;
 
 /// Internal key with its new value.
 pub(super) type Entry = (String, String);
+
+/// Password of the options.
+pub trait Password {
+    /// `SaltedPassword` of RFC 5802. A start asks for the same few repeatedly.
+    fn salted(&self, hash: Hash, salt: &[u8], iterations: NonZeroU32) -> Vec<u8>;
+}
+
+impl Password for String {
+    fn salted(&self, hash: Hash, salt: &[u8], iterations: NonZeroU32) -> Vec<u8> {
+        hash.salt(self, salt, iterations)
+    }
+}
 
 /// Recognizes a password. It has the digest of a SCRAM credential's stored key, so a guess costs as much as for that.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +52,17 @@ pub(super) struct Verifier {
 }
 
 impl Verifier {
+    pub fn of(hash: Hash, credential: Credential) -> Self {
+        let digest = Some(fingerprint(&credential.stored_key));
+        Self { hash, salt: credential.salt, iterations: credential.iterations, digest }
+    }
+
+    /// Digest of a password with these parameters.
+    pub fn digest_of(&self, password: &impl Password) -> String {
+        let salted = password.salted(self.hash, &self.salt, self.iterations);
+        fingerprint(&Credential::from_salted(self.hash, &salted, Vec::new(), self.iterations).stored_key)
+    }
+
     fn encode(&self) -> String {
         let digest = self.digest.as_deref().unwrap_or_default();
         format!("{},{},{},{digest}", self.hash.code(), BASE64.encode(&self.salt), self.iterations)
@@ -64,7 +87,7 @@ pub struct History {
     /// A node keeps its salt, and uses it for its credentials too. That tells them from an administrator's.
     pub(super) given: BTreeMap<NodeId, Verifier>,
     pub(super) applied: BTreeMap<NodeId, Verifier>,
-    pub(super) upgraded: BTreeMap<NodeId, Verifier>,
+    pub(super) upgraded: Vec<Verifier>,
     pub(super) directories: BTreeMap<NodeId, Uuid>,
     /// Latest first.
     pub(super) ended: Vec<Verifier>,
@@ -103,9 +126,7 @@ impl History {
         for hash in HASHES {
             if let Some(stored) = image.security.credential(hash.code(), user).and_then(|one| one.to_scram())
             {
-                let digest = Some(fingerprint(&stored.stored_key));
-                let verifier = Verifier { hash, salt: stored.salt, iterations: stored.iterations, digest };
-                history.credentials.insert(hash, verifier);
+                history.credentials.insert(hash, Verifier::of(hash, stored));
             }
             history.claims.extend(claims.values_of(&Item::credential(user, hash.code())));
         }
@@ -113,7 +134,9 @@ impl History {
             let of_node = |kind| key.strip_prefix(kind)?.parse::<NodeId>().ok().zip(Verifier::decode(value));
             history.given.extend(of_node("given."));
             history.applied.extend(of_node("applied."));
-            history.upgraded.extend(of_node("upgraded."));
+            if key.starts_with("upgraded.") {
+                history.upgraded.extend(value.split(';').filter_map(Verifier::decode));
+            }
             if let Some(node) = key.strip_prefix("directory.") {
                 history.directories.extend(node.parse::<NodeId>().ok().zip(value.parse::<Uuid>().ok()));
             }
@@ -131,8 +154,16 @@ impl History {
 
     pub(super) fn applied_entries(&self, node: NodeId, options: &Verifier) -> Vec<Entry> {
         let is_upgrade = self.open_claims().any(|(owner, _)| owner == node);
-        let kinds = is_upgrade.then_some("upgraded").into_iter().chain(["applied"]);
-        kinds.map(|kind| (format!("{}{kind}.{node}", prefix(&self.user)), options.encode())).collect()
+        // The controller may still run that release, so the node records the credentials that it can end.
+        let upgraded = is_upgrade.then(|| {
+            let found = self.credentials.values().filter(|one| self.is_granted(&one.salt));
+            (
+                "upgraded",
+                [options].into_iter().chain(found).map(Verifier::encode).collect::<Vec<_>>().join(";"),
+            )
+        });
+        let values = upgraded.into_iter().chain([("applied", options.encode())]);
+        values.map(|(kind, value)| (format!("{}{kind}.{node}", prefix(&self.user)), value)).collect()
     }
 
     pub(super) fn directory_entry(&self, node: NodeId, directory: Uuid) -> Entry {

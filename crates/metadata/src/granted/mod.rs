@@ -6,7 +6,8 @@
 //! 1. A node acts on a user only if its options have changed since its last start.
 //! 2. A password that the user had before may come from a stale file. It applies only as a rollback on which all
 //!    nodes agree, and a rollback undoes no change of the API.
-//! 3. While options name a user, replacing or deleting one credential through the API removes the other.
+//! 3. While options name a user, replacing or deleting one credential through the API removes the other, unless both are
+//!    known to have the same password.
 
 pub(crate) mod api;
 pub mod claims;
@@ -21,8 +22,8 @@ use crate::Image;
 use klamm_base::types::NodeId;
 use klamm_security::sasl::scram::{Hash, ITERATIONS_MIN};
 
-pub use history::{History, users};
-pub use start::{Outcome, Password, Start};
+pub use history::{History, Password, users};
+pub use start::{Outcome, Start};
 
 /// Number of iterations of the credentials and verifiers of options.
 pub const ITERATIONS: NonZeroU32 = NonZeroU32::new(ITERATIONS_MIN).unwrap();

@@ -3,23 +3,15 @@
 //! It stores [`Start::given`], reads the history again, sends [`Start::changes`], and stores [`Start::applied`]. Of nodes
 //! that start together, one therefore sees the options of all. After a crash, the next start repeats these steps.
 
-use std::num::NonZeroU32;
-
 use uuid::Uuid;
 
 use super::claims::{PENDING, fingerprint};
-use super::history::{Entry, History, Verifier};
+use super::history::{Entry, History, Password, Verifier};
 use super::{HASHES, ITERATIONS, is_member};
 use crate::Image;
 use crate::command::{CredentialChange, NewCredential};
 use klamm_base::types::NodeId;
-use klamm_security::sasl::scram::{Credential, Hash};
-
-/// Password of the options.
-pub trait Password {
-    /// `SaltedPassword` of RFC 5802. A start asks for the same few repeatedly.
-    fn salted(&self, hash: Hash, salt: &[u8], iterations: NonZeroU32) -> Vec<u8>;
-}
+use klamm_security::sasl::scram::Hash;
 
 /// What a start means for a user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +52,7 @@ impl<P: Password> Start<P> {
         let known = before.given.get(&node).or_else(|| before.given.values().next());
         let salt = known.map_or_else(|| salt.to_vec(), |known| known.salt.clone());
         let mut options = Verifier { hash: Hash::Sha256, salt, iterations: ITERATIONS, digest: None };
-        options.digest = password.as_ref().map(|password| digest(password, &options));
+        options.digest = password.as_ref().map(|password| options.digest_of(password));
         Some(Self { node, directory, password, options, before })
     }
 
@@ -138,7 +130,7 @@ impl<P: Password> Start<P> {
 
     /// True if a node has already applied the password, or the user has lost it.
     fn is_earlier(&self, history: &History, works: bool) -> bool {
-        history.applied.values().chain(history.upgraded.values()).any(|one| self.matches(one))
+        history.applied.values().chain(history.upgraded.iter()).any(|one| self.matches(one))
             || !works && history.ended.iter().any(|one| self.matches(one))
     }
 
@@ -150,14 +142,8 @@ impl<P: Password> Start<P> {
     }
 
     fn matches(&self, known: &Verifier) -> bool {
-        self.password.as_ref().map(|password| digest(password, known)) == known.digest
+        self.password.as_ref().map(|password| known.digest_of(password)) == known.digest
     }
-}
-
-/// Digest of a password with the parameters of a verifier.
-fn digest(password: &impl Password, like: &Verifier) -> String {
-    let salted = password.salted(like.hash, &like.salt, like.iterations);
-    fingerprint(&Credential::from_salted(like.hash, &salted, Vec::new(), like.iterations).stored_key)
 }
 
 /// True if a node whose options do not name a user removes it.

@@ -41,13 +41,20 @@ struct Running(Option<Start<char>>, Vec<Step>, Option<Outcome>);
 
 struct World {
     controller: Model,
+    /// Passwords in the controller's options.
+    known: BTreeMap<String, char>,
     salts: u128,
     directory: uuid::Uuid,
 }
 
 impl World {
     fn new() -> Self {
-        Self { controller: Model::with_brokers(&[1, 2, 3]), salts: 0, directory: uuid::Uuid::nil() }
+        Self {
+            controller: Model::with_brokers(&[1, 2, 3]),
+            known: BTreeMap::new(),
+            salts: 0,
+            directory: uuid::Uuid::nil(),
+        }
     }
 
     /// Nodes 1 and 2 have started with the password `a` under commit cd406845.
@@ -77,7 +84,8 @@ impl World {
     /// A request to a controller that changes nothing but the one credential.
     fn api_as_released(&mut self, hash: Hash, password: Option<char>) {
         let change = self.change(hash, password);
-        let records = self.controller.decide(|context| credentials::alter(context, &[change])).records;
+        let records =
+            self.controller.decide(|context| credentials::alter(context, &[change], &self.known)).records;
         self.controller.replay(records.into_iter().take(1).collect());
     }
 
@@ -117,8 +125,10 @@ impl World {
                 None
             }
             Step::Alter(change) => {
-                let (_, result) =
-                    self.controller.run(|context| credentials::alter(context, &[change])).remove(0);
+                let (_, result) = self
+                    .controller
+                    .run(|context| credentials::alter(context, &[change], &self.known))
+                    .remove(0);
                 result.err().map(|error| error.code)
             }
         }
@@ -483,6 +493,35 @@ fn a_start_restores_the_other_mechanism_if_the_api_has_set_the_same_password() {
     let mut world = World::after(TWO);
     world.api(Sha512, Some('a'));
     assert_eq!((world.start(1, Some('a')), world.logins()), (Outcome::Unchanged, [Some('a'); 2]));
+}
+
+#[test]
+fn the_password_of_the_controller_never_works_beside_another_and_loses_no_mechanism() {
+    let requests = [(Sha256, 'a'), (Sha512, 'a'), (Sha256, 'x'), (Sha512, 'x')];
+    for order in 0..4_usize.pow(4) {
+        let mut world = World::after(TWO);
+        world.known.insert(USER.to_owned(), 'a');
+        for (hash, password) in (0..4).map(|step| requests[order >> (2 * step) & 3]) {
+            let (before, other) = (world.logins(), usize::from(hash == Sha256));
+            world.api(hash, Some(password));
+            if password == 'a' || before[other] == Some('a') {
+                assert_eq!(world.logins()[other], before[other].filter(|old| *old == password), "{order:b}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_stale_file_does_not_undo_an_edit_that_an_earlier_controller_stored() {
+    for edit in [Some('b'), None] {
+        let mut world = World::released();
+        world.start(1, edit);
+        world.send(Step::Record(("klamm.granted.user.Ym9i.ended".to_owned(), String::new())));
+        world.start(2, edit);
+        for node in [1, 3] {
+            assert_eq!((world.start(node, Some('a')), world.logins()), (Outcome::Outdated, [edit; 2]));
+        }
+    }
 }
 
 #[test]

@@ -56,8 +56,9 @@ async fn alter(
     context: &Context,
     changes: Vec<CredentialChange>,
 ) -> Result<Vec<(String, Result<(), ApiError>)>, ApiError> {
+    let passwords = context.broker.logins.granted.get().cloned().unwrap_or_default();
     let decided = context.broker.metadata.ask(move |context| {
-        let Decision { records, reply } = credentials::alter(context, &changes);
+        let Decision { records, reply } = credentials::alter(context, &changes, &passwords);
         Decision { reply: (reply, records.clone(), changes), records }
     });
     let (results, records, changes) = decided.await?;

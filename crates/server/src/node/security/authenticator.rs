@@ -6,7 +6,6 @@ use std::future::poll_fn;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::task::Poll;
 
 use bytes::Bytes;
@@ -168,7 +167,7 @@ impl Attempt {
         broker: &BrokerHandles,
         token: Bytes,
     ) -> Result<Result<Step, Refusal>, LoginFailure> {
-        let is_loaded = broker.metadata.has_caught_up() && broker.logins.has_grants.load(Ordering::Acquire);
+        let is_loaded = broker.metadata.has_caught_up() && broker.logins.granted.get().is_some();
         let input = StepInput {
             listener: Arc::clone(&self.listener),
             image: broker.metadata.image(),

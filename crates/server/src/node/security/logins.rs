@@ -1,6 +1,7 @@
 //! State that the logins of a node share.
 
-use std::sync::atomic::AtomicBool;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 
 use super::login_pool::LoginPool;
 use crate::node::failure_log::FailureLog;
@@ -10,6 +11,6 @@ use crate::node::failure_log::FailureLog;
 pub(crate) struct Logins {
     pub(super) pool: LoginPool,
     pub(crate) failures: FailureLog,
-    /// False while the metadata may have a password that this node's options change or remove.
-    pub(super) has_grants: AtomicBool,
+    /// Passwords of this node's options, by user. Unset while the metadata may have one that they change or remove.
+    pub(crate) granted: OnceLock<Arc<BTreeMap<String, String>>>,
 }

@@ -8,7 +8,7 @@ pub mod requests;
 mod users;
 
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
 
 use crate::node::BrokerHandles;
 use klamm_base::clock::{Clock, MonotonicClock as _};
@@ -176,7 +176,7 @@ async fn wait_until(
 /// users log in.
 pub async fn store(handles: &BrokerHandles, grants: Grants) -> Result<(), ConfigError> {
     apply(handles, &grants).await?;
-    handles.logins.has_grants.store(true, Ordering::Release);
+    handles.logins.granted.get_or_init(|| Arc::new(grants.users.into_iter().collect()));
     Ok(())
 }
 

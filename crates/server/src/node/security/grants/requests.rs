@@ -40,7 +40,9 @@ pub async fn alter_credentials(
         return Ok(());
     }
     if handles.metadata.is_active() {
-        let results = handles.metadata.ask(move |context| credentials::alter(context, &changes)).await?;
+        let passwords = handles.logins.granted.get().cloned().unwrap_or_default();
+        let results =
+            handles.metadata.ask(move |context| credentials::alter(context, &changes, &passwords)).await?;
         let mut errors = results.into_iter().filter_map(|(_, result)| result.err());
         return errors.find(|error| error.code != ErrorCode::ResourceNotFound).map_or(Ok(()), Err);
     }
