@@ -4,9 +4,9 @@
 //! |---|---|---|
 //! | `given.<node>` | the [`Verifier`] of the node's options | that node, before it changes a credential |
 //! | `applied.<node>` | the same | that node, afterwards |
-//! | `upgraded.<node>` | the same and the credentials of options, at its first start after a release that recorded no ended credentials | that node, once |
+//! | `upgraded.<node>` | the same, at its first start after a release that recorded no ended credentials | that node, once |
 //! | `directory.<node>` | the id of its data directory | that node, afterwards |
-//! | `ended` | [`History::reversible`], and the verifiers of the latest credentials that were replaced or deleted | the controller |
+//! | `ended` | [`History::reversible`], and the verifiers of the latest credentials that were replaced or deleted | the controller, or under one of an earlier release the node that ended them |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
@@ -87,7 +87,7 @@ pub struct History {
     /// A node keeps its salt, and uses it for its credentials too. That tells them from an administrator's.
     pub(super) given: BTreeMap<NodeId, Verifier>,
     pub(super) applied: BTreeMap<NodeId, Verifier>,
-    pub(super) upgraded: Vec<Verifier>,
+    pub(super) upgraded: BTreeMap<NodeId, Verifier>,
     pub(super) directories: BTreeMap<NodeId, Uuid>,
     /// Latest first.
     pub(super) ended: Vec<Verifier>,
@@ -134,9 +134,7 @@ impl History {
             let of_node = |kind| key.strip_prefix(kind)?.parse::<NodeId>().ok().zip(Verifier::decode(value));
             history.given.extend(of_node("given."));
             history.applied.extend(of_node("applied."));
-            if key.starts_with("upgraded.") {
-                history.upgraded.extend(value.split(';').filter_map(Verifier::decode));
-            }
+            history.upgraded.extend(of_node("upgraded."));
             if let Some(node) = key.strip_prefix("directory.") {
                 history.directories.extend(node.parse::<NodeId>().ok().zip(value.parse::<Uuid>().ok()));
             }
@@ -154,16 +152,8 @@ impl History {
 
     pub(super) fn applied_entries(&self, node: NodeId, options: &Verifier) -> Vec<Entry> {
         let is_upgrade = self.open_claims().any(|(owner, _)| owner == node);
-        // The controller may still run that release, so the node records the credentials that it can end.
-        let upgraded = is_upgrade.then(|| {
-            let found = self.credentials.values().filter(|one| self.is_granted(&one.salt));
-            (
-                "upgraded",
-                [options].into_iter().chain(found).map(Verifier::encode).collect::<Vec<_>>().join(";"),
-            )
-        });
-        let values = upgraded.into_iter().chain([("applied", options.encode())]);
-        values.map(|(kind, value)| (format!("{}{kind}.{node}", prefix(&self.user)), value)).collect()
+        let kinds = is_upgrade.then_some("upgraded").into_iter().chain(["applied"]);
+        kinds.map(|kind| (format!("{}{kind}.{node}", prefix(&self.user)), options.encode())).collect()
     }
 
     pub(super) fn directory_entry(&self, node: NodeId, directory: Uuid) -> Entry {

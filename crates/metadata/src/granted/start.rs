@@ -20,6 +20,8 @@ pub enum Outcome {
     Added,
     Replaced,
     Removed,
+    /// The options of a rebuilt node lack a user whom other members name.
+    Kept,
     /// The options have a password that a later change has replaced or removed.
     Outdated,
     /// The password of the options works with one mechanism, and another password with the other.
@@ -75,12 +77,25 @@ impl<P: Password> Start<P> {
         entries
     }
 
+    /// The key to store with them if the controller runs a release that does not record the credentials that end.
+    pub fn unrecorded(&self, after: &History) -> Option<Entry> {
+        let ended =
+            self.before.credentials.values().filter(|one| after.credentials.get(&one.hash) != Some(one));
+        self.before.ended_entry(ended.map(|one| one.hash), true).filter(|_| after.ended == self.before.ended)
+    }
+
     /// Decides on the credentials. The history has to show [`Self::given`].
     pub fn changes(&self, image: &Image, history: &History) -> (Vec<CredentialChange>, Outcome) {
         let stored = &history.credentials;
         let change =
             |hash: Hash, new| CredentialChange { user: history.user.clone(), mechanism: hash.code(), new };
         let Some(password) = &self.password else {
+            let is_rebuilt = self.is_new() && self.before.directories.contains_key(&self.node);
+            let is_named =
+                history.given.iter().any(|(node, one)| one.digest.is_some() && is_member(image, *node));
+            if is_rebuilt && is_named && !stored.is_empty() {
+                return (Vec::new(), Outcome::Kept);
+            }
             let outcome = if stored.is_empty() { Outcome::Unchanged } else { Outcome::Removed };
             return (stored.keys().map(|hash| change(*hash, None)).collect(), outcome);
         };
@@ -130,7 +145,11 @@ impl<P: Password> Start<P> {
 
     /// True if a node has already applied the password, or the user has lost it.
     fn is_earlier(&self, history: &History, works: bool) -> bool {
-        history.applied.values().chain(history.upgraded.iter()).any(|one| self.matches(one))
+        // What this node wrote under an earlier release is still in force, so no other node's password has applied since.
+        let is_in_force = history.credentials.values().any(|one| {
+            history.open_claims().any(|(node, value)| node == self.node && value == fingerprint(&one.salt))
+        });
+        !is_in_force && history.applied.values().chain(history.upgraded.values()).any(|one| self.matches(one))
             || !works && history.ended.iter().any(|one| self.matches(one))
     }
 

@@ -512,15 +512,41 @@ fn the_password_of_the_controller_never_works_beside_another_and_loses_no_mechan
 }
 
 #[test]
-fn a_stale_file_does_not_undo_an_edit_that_an_earlier_controller_stored() {
+fn an_edit_under_an_earlier_controller_is_rolled_back_only_by_all_nodes() {
     for edit in [Some('b'), None] {
         let mut world = World::released();
+        let start = world.begin(1, edit, true).0.unwrap();
         world.start(1, edit);
+        assert_eq!(start.unrecorded(&world.history()), None);
         world.send(Step::Record(("klamm.granted.user.Ym9i.ended".to_owned(), String::new())));
+        world.send(Step::Record(start.unrecorded(&world.history()).unwrap()));
         world.start(2, edit);
-        for node in [1, 3] {
-            assert_eq!((world.start(node, Some('a')), world.logins()), (Outcome::Outdated, [edit; 2]));
+        for (node, login) in [(1, edit), (3, edit), (2, Some('a'))] {
+            world.start(node, Some('a'));
+            assert_eq!(world.logins(), [login; 2]);
         }
+    }
+}
+
+#[test]
+fn an_edit_applies_with_the_upgrade_of_nodes_that_overwrote_each_others_credentials() {
+    for order in [[1, 2], [2, 1]] {
+        let mut world = World::released();
+        world.grant_as_released(&[1], 'a');
+        assert!(order.map(|node| world.start(node, Some('b'))).contains(&Outcome::Replaced));
+        assert_eq!(world.logins(), [Some('b'); 2]);
+    }
+}
+
+#[test]
+fn a_rebuilt_node_removes_a_user_only_if_no_other_member_names_it() {
+    for second in [uuid::Uuid::nil(), uuid::Uuid::max()] {
+        let mut world = World::after(TWO);
+        world.directory = uuid::Uuid::max();
+        assert_eq!([1, 1].map(|node| world.start(node, None)), [Outcome::Kept, Outcome::Unchanged]);
+        assert_eq!(world.logins(), [Some('a'); 2]);
+        world.directory = second;
+        assert_eq!((world.start(2, None), world.logins()), (Outcome::Removed, [None; 2]));
     }
 }
 

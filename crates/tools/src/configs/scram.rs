@@ -34,7 +34,7 @@ fn parse(credential: &str) -> Option<(NonZeroU32, &str)> {
     };
     let iterations = if iterations == "-1" { ITERATIONS_MIN } else { iterations.parse().ok()? };
     let iterations = NonZeroU32::new(iterations).filter(|iterations| iterations.get() >= ITERATIONS_MIN)?;
-    Some((iterations, password.strip_prefix("password=")?))
+    Some((iterations, password.strip_prefix("password=").filter(|password| !password.is_empty())?))
 }
 
 pub(super) async fn alter(cluster: &Cluster, user: &str, changes: &Changes) -> Result<(), Failure> {
@@ -46,7 +46,7 @@ pub(super) async fn alter(cluster: &Cluster, user: &str, changes: &Changes) -> R
         let hash = hash(name)?;
         let Some((iterations, password)) = parse(credential) else {
             return usage(format!(
-                "{name}={credential}: expected {name}=[iterations=N,password=…], with {ITERATIONS_MIN} iterations or more"
+                "expected {name}=[iterations=N,password=…], with {ITERATIONS_MIN} iterations or more and a password that is not empty"
             ));
         };
         upsertions.push(upsertion(user, hash, iterations, password));
@@ -103,6 +103,7 @@ mod tests {
         assert_eq!(read("iterations=-1,password=pw"), Some((4096, "pw")));
         assert_eq!(read("iterations=10,password=pw"), None);
         assert_eq!(read("pw"), None);
+        assert_eq!(read("password="), None);
     }
 
     /// RFC 7677 has this password, salt and number of iterations.

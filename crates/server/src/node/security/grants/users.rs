@@ -42,12 +42,12 @@ pub(super) async fn store(
     if starts.is_empty() {
         return Ok(());
     }
-    let applied = starts.iter().flat_map(Start::applied).collect();
+    let mut applied: Vec<_> = starts.iter().flat_map(Start::applied).collect();
     let announced = starts.iter().filter_map(Start::given).collect();
     store_keys(handles, announced, timeout_ms).await?;
     let before = handles.metadata.image();
     let image = before.clone();
-    let (changes, outcomes) = hashing(move || decide(&image, node, &starts)).await?;
+    let ((changes, outcomes), starts) = hashing(move || (decide(&image, node, &starts), starts)).await?;
     // A request may change a user once.
     for mechanism in HASHES.map(Hash::code) {
         let part: Vec<_> = changes.iter().filter(|change| change.mechanism == mechanism).cloned().collect();
@@ -59,6 +59,11 @@ pub(super) async fn store(
     };
     wait_until(handles, timeout_ms, |image| changes.iter().all(|change| shows(image, change))).await?;
     outcomes.iter().for_each(|(user, outcome)| log(user, *outcome));
+    let after = handles.metadata.image();
+    let claims = Claims::of(&after, node);
+    applied.extend(
+        starts.iter().filter_map(|start| start.unrecorded(&History::of(&after, &claims, start.user()))),
+    );
     store_keys(handles, applied, timeout_ms).await
 }
 
@@ -122,6 +127,11 @@ fn log(user: &str, outcome: Outcome) {
             klamm_base::warn!(?user, "replaced the password with that of --user or --users-file")
         }
         Outcome::Removed => klamm_base::info!(?user, "removed user that --user no longer names"),
+        Outcome::Kept => klamm_base::warn!(
+            ?user,
+            "kept a user that --user does not name, as this node has a new disk and other nodes name the user: add it here, or \
+             drop it on the other nodes"
+        ),
         Outcome::Mixed => klamm_base::warn!(
             ?user,
             "the two SCRAM mechanisms have different passwords, and that of --user or --users-file is one of them: set the \
