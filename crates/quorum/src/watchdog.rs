@@ -8,13 +8,11 @@ use std::convert::Infallible;
 
 use super::core::message::Event;
 use super::handle::Shared;
-use klamm_base::clock::MonotonicClock as _;
-use klamm_storage::{Durability, Ops, Store};
+use klamm_storage::Store;
 
-/// Pause between two probes, in units of `controller.quorum.fetch.timeout.ms`.
-const PAUSE_TIMEOUTS: i64 = 2;
-/// Time that a probe may take, in the same unit. Kafka allows a write one, so a merely slow disk is far from it.
-const PROBE_TIMEOUTS: i64 = 5;
+/// Time that a write may take, in units of `controller.quorum.fetch.timeout.ms`. Kafka allows it one, so a merely slow
+/// disk is far from it.
+const WRITE_TIMEOUTS: i64 = 5;
 
 /// Runs for ever; dropping the future stops it.
 pub(crate) async fn run(shared: &Shared, store: Store, fetch_timeout_ms: i64) -> Infallible {
@@ -27,19 +25,19 @@ pub(crate) async fn run(shared: &Shared, store: Store, fetch_timeout_ms: i64) ->
             let _ = progress.changed().await;
             continue;
         };
-        clock.sleep_for(PAUSE_TIMEOUTS * fetch_timeout_ms).await;
-        let waited_ms = PROBE_TIMEOUTS * fetch_timeout_ms;
+        let waited_ms = WRITE_TIMEOUTS * fetch_timeout_ms;
         tokio::select! {
-            biased;
-            // An empty write waits for all earlier ones, as an append would. The first real append may come only with an
-            // ISR change, half a minute into the outage. A write that fails is left to the executor.
-            _ = store.commit(Ops::new(), Durability::Process) => {}
-            () = clock.sleep_for(waited_ms) => {
-                if replaceable() == Some(epoch) {
-                    shared.step(Event::Resign(epoch));
-                    klamm_base::error!(epoch, waited_ms, "the disk is not responding, resigned as active controller");
+            // Any write counts: the first append may come only with an ISR change, half a minute into the outage.
+            () = store.until_hung(clock, waited_ms) => {}
+            () = async {
+                while replaceable() == Some(epoch) {
+                    let _ = progress.changed().await;
                 }
-            }
+            } => continue,
+        }
+        if replaceable() == Some(epoch) {
+            shared.step(Event::Resign(epoch));
+            klamm_base::error!(epoch, waited_ms, "the disk is not responding, resigned as active controller");
         }
     }
 }

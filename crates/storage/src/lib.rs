@@ -37,6 +37,7 @@ mod file_marks;
 mod file_part;
 mod flusher;
 mod group_commit;
+mod hang;
 mod indexer;
 mod internal_key;
 pub(crate) mod key;

@@ -69,6 +69,10 @@ struct Queue {
     open_groups: usize,
     /// Number of pauses, during which no round starts.
     pauses: usize,
+    /// True once no group commit may write on its caller's thread.
+    spares_callers: bool,
+    /// Number of completed rounds.
+    rounds: u64,
     /// Start of the round that is being written.
     writing_since: Option<Instant>,
     /// Size of the rounds since the writer thread last checked the flushes.
@@ -168,6 +172,7 @@ impl Writer {
             return;
         }
         let is_small = may_write
+            && !queue.spares_callers
             && queue.pauses == 0
             && !queue.may_stall
             && queue.unpaced_bytes <= UNPACED_BYTES_MAX
@@ -270,6 +275,17 @@ impl Writer {
             self.shared.has_failed.store(false, Ordering::Release);
             self.shared.status.recovered();
         }
+    }
+
+    /// Leaves all later rounds to the writer thread.
+    pub(crate) fn spare_callers(&self) {
+        self.shared.queue.lock().spares_callers = true;
+    }
+
+    /// Number of the round that commits are waiting for; `None` if none waits.
+    pub(crate) fn awaited_round(&self) -> Option<u64> {
+        let queue = self.shared.queue.lock();
+        (queue.writing_since.is_some() || !queue.commits.is_empty()).then_some(queue.rounds)
     }
 
     /// True while a flush holds records back.
@@ -421,6 +437,7 @@ fn write_round<'a>(shared: &'a Shared, mut queue: MutexGuard<'a, Queue>) -> Mute
     queue.pacer.wrote(bytes, began.elapsed(), durability == Durability::Disk);
     queue.bytes -= bytes;
     queue.unpaced_bytes += bytes;
+    queue.rounds += 1;
     queue.writing_since = None;
 
     queue

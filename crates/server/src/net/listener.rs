@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -65,10 +65,31 @@ async fn accept_all(
     if listener.kind == ListenerKind::Broker {
         broker.caught_up.wait().await;
     }
+    let mut is_hung = broker.is_hung.subscribe();
     loop {
-        let (stream, peer) = sockets.accept().await;
-        let open = counts.opened();
-        accept(stream, peer, open, &listener, &broker, &options).await;
+        let options = NetOptions { stopping: options.stopping.child_token(), ..options.clone() };
+        let serving = async {
+            loop {
+                let (stream, peer) = sockets.accept().await;
+                accept(stream, peer, counts.opened(), &listener, &broker, &options).await;
+            }
+        };
+        run_until(serving, &mut is_hung, true).await;
+        // A closed connection is the one signal on which every client asks another node for the metadata.
+        options.stopping.cancel();
+        let refusing = async {
+            loop {
+                drop(sockets.accept().await);
+            }
+        };
+        run_until(refusing, &mut is_hung, false).await;
+    }
+}
+
+async fn run_until(work: impl Future<Output = ()>, flag: &mut watch::Receiver<bool>, wanted: bool) {
+    tokio::select! {
+        () = work => {}
+        _ = flag.wait_for(|flag| *flag == wanted) => {}
     }
 }
 

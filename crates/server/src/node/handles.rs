@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
-use tokio::sync::{Semaphore, SetOnce};
+use tokio::sync::{Semaphore, SetOnce, watch};
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
@@ -95,6 +95,8 @@ pub struct BrokerHandles {
     pub schemas: Schemas,
     /// True until the seed of the start is applied.
     pub is_seeding: AtomicBool,
+    /// True while the disk hangs and other nodes can take over. The listeners then close all connections.
+    pub(crate) is_hung: watch::Sender<bool>,
     /// Checkpoints of running backups.
     pub(crate) backups: Box<dyn BackupService>,
     /// Rules of a test about requests; `None` outside of the lab.

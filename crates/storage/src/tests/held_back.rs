@@ -1,9 +1,11 @@
 //! What holds commits back in the queue, and what must not.
 
 use std::sync::mpsc;
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use super::*;
+use klamm_base::clock::Clock;
 
 /// Only a deadlock takes this long.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -57,4 +59,40 @@ async fn a_pause_holds_back_groups_and_blocking_commits() {
     drop(pause);
     assert!(completes(wait));
     receiver.try_recv().unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn a_group_can_be_kept_from_writing_on_its_callers_thread() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = idle(directory.path());
+    store.write_only_on_own_thread();
+    let (mut group, (sender, receiver)) = (store.group_commit(), oneshot::channel());
+    store.commit_then(Ops::new(), Durability::Process, move |_| {
+        sender.send(std::thread::current().id()).unwrap()
+    });
+    std::future::poll_fn(|task| group.poll_write(task)).await;
+    assert_ne!(receiver.await.unwrap(), std::thread::current().id());
+}
+
+#[test]
+fn a_store_hangs_only_while_commits_wait_without_progress() {
+    let directory = tempfile::tempdir().unwrap();
+    let (store, clock) = (idle(directory.path()), Clock::virtual_at(0));
+    let mut hung = std::pin::pin!(store.until_hung(&clock, 10_000));
+    let mut hangs_within = |steps, step_ms| {
+        (0..steps).any(|_| {
+            clock.advance(step_ms);
+            hung.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready()
+        })
+    };
+    let _pause = store.pause_writes();
+    assert!(!hangs_within(30, 1_000), "an idle store");
+    for _ in 0..3 {
+        store.commit_then(Ops::new(), Durability::Process, drop);
+        assert!(!hangs_within(10, 1_000), "a slow disk");
+        store.shared.writer.drain_paused(true);
+    }
+    store.commit_then(Ops::new(), Durability::Process, drop);
+    assert!(!hangs_within(2, 60_000), "a suspended process");
+    assert!(hangs_within(9, 1_000));
 }
