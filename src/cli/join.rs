@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::Arguments;
-use klamm_config::cluster::is_localhost;
+use klamm_config::cluster::{AUTO_REPLICATION, DEFAULT_REPLICATION, is_localhost};
 use klamm_config::listener::{self, Listener};
 use klamm_config::{BrokerConfig, ConfigError};
 
 impl Arguments {
-    /// Applies `--join`: sets the bootstrap servers, and makes this node a voter if it is a controller.
+    /// Applies `--join`: sets the bootstrap servers, replicates new topics, and makes this node a voter if it is a controller.
     pub(super) fn join(&self, values: &mut BTreeMap<String, String>) -> Result<(), ConfigError> {
         let servers: Vec<&str> =
             self.join.iter().map(|one| one.trim()).filter(|one| !one.is_empty()).collect();
@@ -32,6 +32,9 @@ impl Arguments {
             return Err(ConfigError("--join and controller.quorum.voters are mutually exclusive: remove --join for a static voter, or the key after klamm recover or klamm restore".to_owned()));
         }
         values.insert("controller.quorum.bootstrap.servers".to_owned(), servers.join(","));
+        if !values.contains_key(DEFAULT_REPLICATION) {
+            values.entry(AUTO_REPLICATION.to_owned()).or_insert_with(|| "true".to_owned());
+        }
         let controls = values.get("process.roles").is_none_or(|roles| roles.contains("controller"));
         if controls {
             values

@@ -231,6 +231,22 @@ fn a_topic_cannot_be_named_twice_with_different_settings() {
 }
 
 #[test]
+fn only_join_without_a_replication_factor_asks_for_automatic_replication() {
+    for (arguments, expected) in [
+        (&["--join", "localhost:1"][..], true),
+        (&["--join", "localhost:1", "--override", "default.replication.factor=1"], false),
+        (&["--join", "localhost:1", "--override", "klamm.replication.auto=false"], false),
+        (&["--override", "controller.quorum.bootstrap.servers=localhost:1"], false),
+    ] {
+        assert_eq!(
+            settings(arguments).broker.is_enabled("klamm.replication.auto"),
+            expected,
+            "{arguments:?}"
+        );
+    }
+}
+
+#[test]
 fn join_sets_the_bootstrap_servers() {
     let variable = settings_with(&[], &[("KLAMM_JOIN", "")]).unwrap();
     for alone in [settings(&["--join", "localhost:9092"]), settings(&["--join", ""]), variable] {

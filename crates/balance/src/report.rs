@@ -99,7 +99,9 @@ pub async fn future_factors(
         let factor = setting.value.as_ref()?.parse().ok()?;
         // klamm describes the default of an internal topic as 1, and uses up to three brokers.
         let is_settled = |topic| survey.topics.contains_key(topic) || (setting.is_default && factor == 1);
-        (!topic.is_some_and(is_settled)).then_some((key, factor))
+        // A higher default for other topics follows the number of brokers too.
+        let adapts = setting.is_default && factor > 1;
+        (!topic.map_or(adapts, is_settled)).then_some((key, factor))
     });
     Ok(factors.collect())
 }

@@ -6,7 +6,7 @@ use klamm_config::BrokerConfig;
 use klamm_metadata::command::NewTopic;
 use klamm_metadata::{BROKERS_TIMEOUT_MS, Image};
 use klamm_server::node::cluster::auto_create;
-use klamm_server::node::{BrokerHandles, StartError};
+use klamm_server::node::{BrokerHandles, StartError, replication_default};
 
 /// Creates the missing topics.
 pub(super) async fn create(handles: &BrokerHandles, mut topics: Vec<NewTopic>) -> Result<(), StartError> {
@@ -37,6 +37,7 @@ pub(super) async fn create_in_cluster(
     handles: &BrokerHandles,
     mut topics: Vec<NewTopic>,
 ) -> Result<(), StartError> {
+    Box::pin(replication_default::record(handles)).await;
     let default = handles.metadata.broker_config().default_replication_factor;
     let is_missing = |image: &Image, topic: &NewTopic| image.topics.get(&topic.name).is_none();
     let has_enough = |image: &Image| {

@@ -251,6 +251,8 @@ config_keys! {
     "cordoned.log.dirs": Vec<String> = "", PerBroker, Distinct, "`*` or the data directory: new partitions are not placed on this broker, for instance before it is removed.";
     "replica.high.watermark.checkpoint.interval.ms": i64 = "5000", ReadOnly, Any, "Maximum time in milliseconds until a changed high watermark of a replicated partition is stored. Below 1, only appends and a graceful shutdown store it.";
     "klamm.backup.allow.anonymous": bool = "false", ReadOnly, Any, "Lets unauthenticated clients on other machines run `klamm backup` on a node without an authorizer. A backup can contain deleted records and passwords.";
+    "klamm.cluster.auto.create": bool = "true", ReadOnly, Any, "Lets a node with an empty data directory found a cluster. Set it to false in production, so that a missing volume does not become an empty cluster.";
+    "klamm.replication.auto": bool = "false", ClusterWide, Any, "Gives a new topic one replica per broker, up to three, unless default.replication.factor is set. `--join` enables it. A node that starts with true stores that for the cluster, unless it has a value.";
     "klamm.http.trust.loopback": bool = "true", ReadOnly, Any, "Lets clients on the node's machine use the HTTP port without a login. Set it to false in production, and behind any proxy or tunnel.";
     "klamm.remote.url": Option<String> = null, ReadOnly, Any, "Location of tiered storage, as `--remote` sets it: s3://BUCKET/PREFIX, az://CONTAINER/PREFIX, gs://BUCKET/PREFIX or a directory.";
     "klamm.remote.instance.credentials": bool = "false", ReadOnly, Any, "Lets tiered storage get credentials from the cloud's instance metadata service.";

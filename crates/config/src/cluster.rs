@@ -11,6 +11,11 @@ use klamm_base::types::kafka_id;
 /// Class that selects replicas in the consumer's rack.
 const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
+/// Key of the default replication factor.
+pub const DEFAULT_REPLICATION: &str = "default.replication.factor";
+/// Key that makes that default follow the number of brokers.
+pub const AUTO_REPLICATION: &str = "klamm.replication.auto";
+
 /// Roles of a process (`process.roles`); at least one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Roles {

@@ -152,6 +152,7 @@ fn a_cluster_grows_from_one_node_to_four_and_shrinks_to_three_under_load() {
     let kind = Kind::under_test();
     let layout = Layout { voters: Voters::Joining, ..Layout::one(kind) }
         .with_extra_nodes(3, kind, "broker,controller")
+        .with("default.replication.factor", "1")
         .with("offsets.topic.num.partitions", "7");
     let mut cluster = Cluster::prepare(layout);
     cluster.launch_all(1);

@@ -28,7 +28,7 @@ use klamm_server::exporter::scrape::scrape;
 use klamm_server::net::sockets::Sockets;
 use klamm_server::net::tls::ListenerTls;
 use klamm_server::node::BrokerHandles;
-use klamm_server::node::readiness::Progress;
+use klamm_server::node::readiness::{Progress, why_not_in_sync};
 use klamm_storage::Health;
 use server::Limits;
 
@@ -116,10 +116,22 @@ async fn health(State(admin): State<Arc<Admin>>) -> Response {
 }
 
 /// `?exclude=disk-space` is for routing: a node with a full disk still serves reads, and the deletions that free it.
+/// `?include=in-sync` is for rolling restarts. With both, a full disk excuses the replicas, which cannot catch up.
 async fn ready(State(admin): State<Arc<Admin>>, RawQuery(query): RawQuery) -> Response {
-    let may_be_full = query.is_some_and(|query| query.split('&').any(|pair| pair == "exclude=disk-space"));
+    const IN_SYNC: &str = "include=in-sync";
+    let (broker, pairs) =
+        (&admin.broker, query.iter().flat_map(|query| query.split('&')).collect::<Vec<_>>());
+    if pairs.iter().any(|pair| pair.starts_with("include=") && *pair != IN_SYNC) {
+        return (StatusCode::BAD_REQUEST, format!("unknown check: expected {IN_SYNC}\n")).into_response();
+    }
+    let may_be_full = pairs.contains(&"exclude=disk-space");
     let suffices = if may_be_full { Health::accepts_metadata } else { Health::accepts_records };
-    match admin.progress.why_not_ready_for(&admin.broker, suffices) {
+    let why_behind = || {
+        let is_excused = may_be_full && !broker.logs.store().health().borrow().accepts_records();
+        (pairs.contains(&IN_SYNC) && !is_excused)
+            .then(|| why_not_in_sync(&broker.metadata.image(), broker.node_id))?
+    };
+    match admin.progress.why_not_ready_for(broker, suffices).or_else(why_behind) {
         None => "ready\n".into_response(),
         Some(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")).into_response(),
     }

@@ -38,6 +38,26 @@ pub fn place(
     Ok((0..partitions).map(|_| racks.place(replicas, random)).collect())
 }
 
+/// As [`place`], but brokers that are shutting down make up for missing ones, so that a rolling restart neither fails
+/// the creation of a topic nor costs it a replica.
+pub(super) fn place_on_stopping_too(
+    image: &Image,
+    partitions: usize,
+    replicas: usize,
+    random: &mut dyn RngCore,
+) -> Result<Vec<Vec<NodeId>>, String> {
+    let (usable, stopping): (Vec<_>, Vec<_>) = image
+        .brokers
+        .values()
+        .filter(|broker| !broker.is_cordoned())
+        .partition(|broker| broker.takes_replicas());
+    let mut placed = place(image, partitions, replicas.min(usable.len().max(1)), random)?;
+    for chosen in &mut placed {
+        chosen.extend(stopping.iter().map(|broker| broker.id).take(replicas - chosen.len()));
+    }
+    Ok(placed)
+}
+
 /// Round-robin list of brokers. Each round starts at the next broker.
 #[derive(Default)]
 struct RoundRobin {

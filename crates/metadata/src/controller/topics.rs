@@ -7,13 +7,15 @@ use uuid::Uuid;
 use super::configs;
 use super::leaders::default_directory;
 use super::partition_change::DIRECTORIES;
-use super::placement::place;
+use super::placement::{place, place_on_stopping_too};
 use super::{Context, Decision, RECORDS_PER_REQUEST_MAX, Results, Settings};
 use crate::command::{CreatedTopic, NewPartitions, NewTopic, PartitionQuota};
 use crate::image::{ConfigResource, Image, PartitionImage};
 use crate::recover::LEADER_EPOCHS_SKIPPED;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::{NodeId, random_kafka_id};
+use klamm_config::BrokerConfig;
+use klamm_config::cluster::{AUTO_REPLICATION, DEFAULT_REPLICATION};
 use klamm_records::metadata_record::{ConfigRecord, Record, RemoveTopicRecord, TopicRecord};
 
 /// Limit of the name's length in characters (`Topic.MAX_NAME_LENGTH`).
@@ -158,6 +160,17 @@ fn config_values(topic: &NewTopic) -> Result<BTreeMap<String, String>, ApiError>
     }
 }
 
+/// The default replication factor under `klamm.replication.auto`; `None` if `default.replication.factor` applies. A topic
+/// keeps its replicas for good, so brokers that are down or stopping count.
+pub fn spread_replicas(image: &Image, config: &BrokerConfig) -> Option<usize> {
+    let of = |resource| image.config(&resource)?.get(AUTO_REPLICATION);
+    let stored = of(ConfigResource::broker(config.node_id)).or_else(|| of(ConfigResource::cluster()));
+    let is_enabled = stored
+        .map_or_else(|| config.is_enabled(AUTO_REPLICATION), |text| text.trim().eq_ignore_ascii_case("true"));
+    (is_enabled && config.layers.get(DEFAULT_REPLICATION).is_none())
+        .then(|| image.brokers.values().filter(|broker| !broker.is_cordoned()).count().clamp(1, 3))
+}
+
 /// Assigns replicas automatically.
 fn automatic(
     context: &mut Context<'_>,
@@ -174,11 +187,13 @@ fn automatic(
         let text = "Number of partitions must be larger than 0, or -1 to use the default value.";
         return Err(ApiError::with(ErrorCode::InvalidPartitions, text));
     };
+    let spread = spread_replicas(context.image, config).filter(|_| replication_factor == -1);
     let replicas = if replication_factor == -1 {
-        usize::try_from(config.default_replication_factor).unwrap_or(1)
+        spread.unwrap_or_else(|| usize::try_from(config.default_replication_factor).unwrap_or(1))
     } else {
         usize::from(replication_factor.unsigned_abs())
     };
+    let place = if spread.is_some() { place_on_stopping_too } else { place };
     let placed = place(context.image, partitions, replicas, context.random);
     placed.map_err(|why| {
         let text = format!("Unable to replicate the partition {replicas} time(s): {why}");

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 
 use super::BrokerHandles;
-use klamm_metadata::image::BrokerImage;
+use klamm_base::types::NodeId;
+use klamm_metadata::image::{BrokerImage, Image, NO_LEADER, PartitionImage};
 use klamm_quorum::Leaderless;
 use klamm_replication::lifecycle::BrokerState;
 use klamm_replication::registration::BrokerLifecycle;
@@ -56,13 +57,22 @@ impl Progress {
         if let Some(conflict) = broker.identity_conflict().or_else(|| broker.metadata.quorum().conflict()) {
             return Some(conflict);
         }
+        if *broker.is_hung.borrow() {
+            return Some("the disk is not responding".to_owned());
+        }
         let lifecycle = self.lifecycle();
         let is_fenced = |own: &Arc<BrokerImage>| own.fenced;
         let facts = Facts {
             is_stopping: broker.stopping.is_cancelled(),
             is_started: self.is_started.load(Ordering::Relaxed),
             state: lifecycle.as_ref().map(|lifecycle| *lifecycle.state().borrow()),
-            fenced: broker.metadata.image().brokers.get(&broker.metadata.node_id()).map(is_fenced),
+            fenced: broker
+                .metadata
+                .image()
+                .brokers
+                .get(&broker.metadata.node_id())
+                .filter(|own| own.incarnation_id == broker.metadata.incarnation_id())
+                .map(is_fenced),
             leaderless: broker.metadata.quorum().leaderless(),
         };
         let health = broker.logs.store().health().borrow().clone();
@@ -73,6 +83,21 @@ impl Progress {
     fn lifecycle(&self) -> Option<Arc<BrokerLifecycle>> {
         self.lifecycle.lock().clone()
     }
+}
+
+/// Reason why the next node of a rolling restart has to wait for this one. It names no topic, as probes need no login.
+pub fn why_not_in_sync(image: &Image, node: NodeId) -> Option<String> {
+    let partitions = image.topics.iter().flat_map(|topic| topic.partitions());
+    let count = partitions.filter(|(_, partition)| is_catching_up(partition, node)).count();
+    (count > 0).then(|| format!("{count} replica(s) of this node are not in sync"))
+}
+
+/// No partition relies on a replica that is still being added, and nothing can be fetched without a leader.
+fn is_catching_up(partition: &PartitionImage, node: NodeId) -> bool {
+    partition.replicas.contains(&node)
+        && !partition.isr.contains(&node)
+        && !partition.adding_replicas.contains(&node)
+        && partition.leader != NO_LEADER
 }
 
 /// State of a node on which its readiness depends.
@@ -134,6 +159,18 @@ mod tests {
         fenced: Some(false),
         leaderless: None,
     };
+
+    #[test]
+    fn a_node_waits_only_for_established_replicas_that_have_a_leader() {
+        let mut model = klamm_metadata::controller::testing::Model::with_brokers(&[1]);
+        let id = model.create(klamm_metadata::command::NewTopic::with_defaults("t")).expect("a topic");
+        assert_eq!(why_not_in_sync(&model.image, 1), None);
+        let created = model.image.topics.by_id(id).and_then(|topic| topic.partition(0)).expect("a partition");
+        let partition =
+            PartitionImage { replicas: vec![1, 2, 3], adding_replicas: vec![3], ..created.clone() };
+        assert_eq!([1, 2, 3, 4].map(|node| is_catching_up(&partition, node)), [false, true, false, false]);
+        assert!(!is_catching_up(&PartitionImage { leader: NO_LEADER, ..partition }, 2));
+    }
 
     #[test]
     fn a_broker_is_ready_when_it_is_unfenced_and_has_started() {

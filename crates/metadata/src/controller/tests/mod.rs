@@ -1,6 +1,7 @@
 #![expect(clippy::unwrap_used, reason = "a test")]
 
 mod cluster;
+mod default_replicas;
 mod model;
 mod replica_model;
 

@@ -14,10 +14,12 @@ use crate::api::context::{Context, Disconnect};
 use crate::api::outcome::{code_and_message, text};
 use crate::logging::LogLevels;
 use klamm_base::error::{ApiError, ErrorCode};
+use klamm_config::BrokerConfig;
+use klamm_config::cluster::DEFAULT_REPLICATION;
 use klamm_config::describe::{self, Described, Synonym};
-use klamm_metadata::controller::topics::check_name;
+use klamm_metadata::controller::topics::{check_name, spread_replicas};
 use klamm_metadata::image::ConfigValues;
-use klamm_metadata::{ConfigResource, Metadata, ResourceType};
+use klamm_metadata::{ConfigResource, Image, Metadata, ResourceType};
 use klamm_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use klamm_security::acl::Operation;
 
@@ -89,7 +91,7 @@ fn describe_one(
         }
         ResourceType::Broker if name.is_empty() => Ok(describe::cluster(&broker)),
         ResourceType::Broker => match name.parse::<i32>() {
-            Ok(id) if id == metadata.node_id() => Ok(describe::broker(&broker)),
+            Ok(id) if id == metadata.node_id() => Ok(describe_broker(&image, &broker)),
             Ok(_) => {
                 let own = metadata.node_id();
                 invalid(format!("Unexpected broker id, expected {own} or empty string, but received {name}"))
@@ -112,6 +114,18 @@ fn describe_one(
         ResourceType::Group if name.is_empty() => invalid("Group name must not be empty".to_owned()),
         ResourceType::Group => Ok(describe::group(overrides, &broker)),
     }
+}
+
+/// Tools copy the default replication factor into their own topics, so it is the one that a new topic would get.
+fn describe_broker(image: &Image, config: &BrokerConfig) -> Vec<Described> {
+    let mut keys = describe::broker(config);
+    if let Some(replicas) = spread_replicas(image, config)
+        && let Some(key) = keys.iter_mut().find(|key| key.name == DEFAULT_REPLICATION)
+    {
+        key.value = Some(replicas.to_string());
+        key.synonyms.iter_mut().for_each(|synonym| synonym.value.clone_from(&key.value));
+    }
+    keys
 }
 
 fn entry(described: Described, request: &DescribeConfigsRequest) -> DescribeConfigsResourceResult {

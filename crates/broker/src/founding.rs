@@ -1,0 +1,49 @@
+//! Keeps a node with an empty data directory from founding a cluster, under `klamm.cluster.auto.create=false`.
+
+use super::settings::Settings;
+use klamm_base::clock::{Clock, MonotonicClock as _};
+use klamm_config::cluster::Controllers;
+use klamm_config::key::ConfigError;
+use klamm_server::node::StartError;
+use klamm_server::node::cluster::discovery::cluster_id;
+
+const KEY: &str = "klamm.cluster.auto.create";
+/// Time between two rounds of requests to the other voters.
+const ROUND_MS: i64 = 250;
+
+/// Returns once a node without data is certain to join a cluster, or may found one. The directory stays empty until then, so
+/// a restart changes nothing.
+pub(super) async fn guard(settings: Settings, clock: &Clock) -> Result<Settings, StartError> {
+    let config = &settings.config;
+    if config.is_enabled(KEY) || !config.roles().controller {
+        return Ok(settings);
+    }
+    let (others, to_join): (Vec<_>, _) = match &settings.controllers {
+        Controllers::Bootstrap(_) | Controllers::Formatted(_) => return Ok(settings),
+        Controllers::ThisNode => (Vec::new(), "add --join to replace a node of a running cluster"),
+        Controllers::Fixed(voters) => {
+            let others = voters.iter().filter(|voter| voter.id != config.node_id);
+            (
+                others.map(|voter| (voter.host.clone(), voter.port)).collect(),
+                "start a majority of the voters with their data",
+            )
+        }
+    };
+    let problem = format!(
+        "the data directory is empty, and {KEY} is false: mount this node's volume, or {to_join}. For a new or restored \
+         cluster, start once with {KEY}=true"
+    );
+    let deadline_ms = clock.monotonic_ms() + i64::from(config.initial_broker_registration_timeout_ms);
+    let mut has_warned = false;
+    while !others.is_empty() && clock.monotonic_ms() < deadline_ms {
+        // Only a voter that knows an active controller answers.
+        if let Some((_, id)) = cluster_id(&others, config, clock).await {
+            return Ok(Settings { cluster_id: settings.cluster_id.or(Some(id)), ..settings });
+        }
+        if !std::mem::replace(&mut has_warned, true) {
+            klamm_base::warn!("waiting for an active controller, as {problem}");
+        }
+        clock.sleep_for(ROUND_MS).await;
+    }
+    Err(ConfigError(problem).into())
+}

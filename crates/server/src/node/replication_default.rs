@@ -1,0 +1,28 @@
+//! Records `klamm.replication.auto` for the whole cluster. Its first node has no `--join`, and may be the controller.
+
+use super::BrokerHandles;
+use super::security::grants::requests::alter_state;
+use klamm_config::cluster::AUTO_REPLICATION;
+use klamm_config::dynamic::ConfigOp;
+
+/// Time for the request, which may have to outlast an election.
+const TIMEOUT_MS: i64 = 15_000;
+
+/// Stores the key if this node enables it, and the cluster has no value yet.
+pub async fn record(broker: &BrokerHandles) {
+    let config = broker.metadata.broker_config();
+    if !config.is_enabled(AUTO_REPLICATION) || config.layers.cluster.contains_key(AUTO_REPLICATION) {
+        return;
+    }
+    let change = (AUTO_REPLICATION.to_owned(), ConfigOp::Set("true".to_owned()));
+    match alter_state(broker, &[change], TIMEOUT_MS).await {
+        Ok(()) => {
+            let advice = "for existing and internal topics, run klamm rebalance --replication-factor 3 once three nodes run";
+            klamm_base::info!(advice, "new topics get up to three replicas by default");
+        }
+        Err(error) => {
+            let advice = "set default.replication.factor on every node";
+            klamm_base::warn!(%error, advice, "cannot store {AUTO_REPLICATION}, so new topics may get one replica");
+        }
+    }
+}
