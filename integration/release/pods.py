@@ -32,7 +32,7 @@ def create_network(directory):
     run("mount", "-t", "tmpfs", "tmpfs", "/run")
     commands = ["link add pods type bridge", f"address add {HOST_IP}/24 dev pods", "link set pods up"]
     commands.append("address add fd00:244::1/64 dev pods nodad")
-    hosts = ["127.0.0.1 localhost"]
+    hosts = ["127.0.0.1 localhost", f"{address(0)} kafka.space.svc"]
     for node in range(MAX_PODS):
         commands += [
             f"netns add pod{node}",
@@ -84,10 +84,10 @@ class Pods:
             self.start(node)
             self.wait(node)
 
-    def check(self, objects: dict[str, Any]) -> None:
-        """Runs the Job that precedes an upgrade."""
-        job = Pods(self.directory / "check")
-        job.objects, job.secrets = objects | {"StatefulSet/kafka": objects["Job/kafka-check"]}, self.secrets
+    def check(self, objects: dict[str, Any], name: str = "check") -> None:
+        """Runs a Job that precedes an upgrade."""
+        job = Pods(self.directory / name)
+        job.objects, job.secrets = objects | {"StatefulSet/kafka": objects[f"Job/kafka-{name}"]}, self.secrets
         job.start(0)
         if job.processes[0].wait(60) != 0:
             raise Failed(job.log(0))
@@ -107,7 +107,8 @@ class Pods:
         shutil.rmtree(root, ignore_errors=True)
         (root / "etc").mkdir(parents=True)
         shutil.copy("/etc/hosts", root / "etc")
-        mounts = {f"/{name}": Path("/", name) for name in ("bin", "lib", "lib64", "usr", "dev", "proc", "sys")}
+        shared = "bin", "lib", "lib64", "usr", "etc/alternatives", "dev", "proc", "sys"
+        mounts = {f"/{name}": Path("/", name) for name in shared}
         mounts = {path: source for path, source in mounts.items() if source.exists()}
         volumes = {one["name"]: one for one in pod["volumes"]}
         for mount in pod["containers"][0]["volumeMounts"]:
@@ -159,7 +160,7 @@ class Pods:
             *(["mount", "--rbind", source, f"{root}{path}"] for path, source in mounts.items()),
             ["mount", "-o", "remount,bind,ro", root],
             ["exec", "chroot", f"--userspec={user['runAsUser']}:0", f"--groups={user['fsGroup']}", root]
-            + [expand(word, variables) for word in container["command"]],
+            + [expand(word, variables) for word in container["command"] + container.get("args", [])],
         ]
         script = " && ".join(shlex.join(map(str, step)) for step in steps)
         command = ["nsenter", f"--net=/run/netns/pod{node}", "unshare", "--mount", "--uts", "sh", "-c", script]
@@ -172,7 +173,7 @@ class Pods:
     def wait(self, node, host=None):
         (container,) = self.spec["template"]["spec"]["containers"]
         ports = {one["name"]: one["containerPort"] for one in container["ports"]}
-        probes = [container[name]["httpGet"] for name in ("livenessProbe", "readinessProbe")]
+        probes = [probe["httpGet"] for name, probe in container.items() if name.endswith("Probe")]
         urls = [f"http://{host or address(node)}:{ports[one['port']]}{one['path']}" for one in probes]
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 

@@ -107,6 +107,23 @@ def test_a_full_disk_does_not_take_a_node_out_of_the_service() -> None:
     assert container["readinessProbe"]["httpGet"]["path"] == "/readyz?exclude=disk-space"
 
 
+def test_only_the_start_of_a_node_in_a_cluster_waits_for_its_replicas() -> None:
+    objects = render({"replicas": 3}, options=UPGRADE)
+    (container,) = pod(objects)["spec"]["containers"]
+    assert [name for name, value in container.items() if "include=in-sync" in str(value)] == ["startupProbe"]
+    for other in objects["Job/kafka-check"], render({}), render({"replicas": 3, "waitForInSync": False}):
+        assert "startupProbe" not in str(other)
+
+
+def test_the_check_of_a_scale_down_passes_the_former_network_policy() -> None:
+    closed = {"networkPolicy": {"enabled": True, "clients": []}}
+    _, rule = render(closed | {"replicas": 4})["NetworkPolicy/kafka"]["spec"]["ingress"]
+    values = closed | {"replicas": 3, "removedNodes": [3]}
+    template = render(values, options=UPGRADE)["Job/kafka-removal"]["spec"]["template"]
+    assert rule["from"][0]["podSelector"]["matchLabels"].items() <= template["metadata"]["labels"].items()
+    assert "Job/kafka-removal" not in render(values) | render(values | {"checkConfig": False}, options=UPGRADE)
+
+
 def test_only_an_upgrade_checks_the_configuration() -> None:
     plain, upgrade = render({}), render({}, options=UPGRADE)
     hooks = {key: upgrade.pop(key) for key in ("Job/kafka-check", "Secret/kafka-check")}
@@ -350,6 +367,7 @@ REFUSED = [
     (NODE_PORTS | {"fullnameOverride": "a" * 45}, "at most 44 characters"),
     ({"schemaRegistry": {"enabled": True, "port": 9404}}, "already in use"),
     (NODE_PORTS | {"schemaRegistry": {"enabled": True, "port": 9094}}, "already in use"),
+    (RESTORE | {"config": {"klamm.cluster.auto.create": False}}, "founds the cluster again"),
     (BACKUP, "klamm.backup.allow.anonymous"),
     (BACKUP | TLS, "klamm.backup.allow.anonymous"),
     (BACKUP | USERS | {"fullnameOverride": "a" * 46}, "at most 45 characters"),

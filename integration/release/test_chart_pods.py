@@ -1,6 +1,7 @@
 """The rendered pods as real klamm processes, with kcat as client."""
 
 import json
+import shutil
 
 import pytest
 from common import KLAMM, SECURED, UPGRADE, Failed, eventually, first_chart, render, run
@@ -78,13 +79,35 @@ def test_the_first_release_is_upgraded_and_scaled(pods, tmp_path):
     eventually(lambda: len(client.brokers()) == 5, "five brokers")
     move(tmp_path, [4, 3, 2])
     client.write("c")
+    smaller = render({"replicas": 3, "removedNodes": [3, 4]}, options=UPGRADE)
+    with pytest.raises(Failed, match="Node 3 still has replicas"):
+        pods.check(smaller, "removal")
     move(tmp_path, [0, 1, 2])
+    pods.check(smaller, "removal")
     pods.apply(render({"replicas": 3, "removedNodes": [3, 4]}))
     (tmp_path / "kafka-cluster").symlink_to(KLAMM)
     for node in (3, 4):
         output = run(tmp_path / "kafka-cluster", "unregister", "--bootstrap-server", INTERNAL, "--id", node)
         assert "no longer registered" in output
     assert client.read() == ["a", "b", "c"]
+
+
+def test_empty_volumes_found_no_cluster_after_the_installation(pods, tmp_path):
+    def start_empty(*nodes):
+        for node in nodes:
+            shutil.rmtree(tmp_path / f"data-{node}")
+            pods.start(node)
+
+    pods.apply(render({"replicas": 3}))
+    Client().write("a")
+    pods.objects = render({"replicas": 3, "config": {"klamm.cluster.auto.create": False}})
+    pods.stop(0)
+    start_empty(0)
+    pods.wait(0)
+    assert Client().read() == ["a"]
+    pods.kill_all()
+    start_empty(0, 1)
+    eventually(lambda: all("the data directory is empty" in pods.log(node) for node in (0, 1)), "both nodes to wait")
 
 
 def test_users_and_acls_apply_inside_and_outside(pods, tls):
@@ -98,6 +121,7 @@ def test_users_and_acls_apply_inside_and_outside(pods, tls):
     Client(INTERNAL, login("admin", "one")).write("a")
     pods.apply(render(SECURED | BALANCED | REGISTRY | {"replicas": 4}))
     assert not [node for node in range(4) if "cannot authenticate" in pods.log(node)]
+    pods.check(render(SECURED | {"removedNodes": [3]}, options=UPGRADE), "removal")
     outside = Client("kafka-3.example.com:9094", login("app", "two"))
     assert outside.brokers() == {node: f"kafka-{node}.example.com:9094" for node in range(4)}
     outside.write("b")

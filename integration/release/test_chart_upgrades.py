@@ -88,8 +88,9 @@ def apply(objects, *options):
         {"config": {"ssl.key.password": "x"}, "external": {"enabled": True, "type": "NodePort", "allowInsecure": True}},
         SECURED | {"external": {"enabled": True, "host": "k$(NODE).example.com", "sourceRanges": ["192.0.2.0/24"]}},
         SECURED | {"backup": {"location": "s3://a", "secretName": "a"}, "restore": {"location": "s3://a"}},
+        SECURED | {"removedNodes": [3]},
     ],
-    ids=["default", "five", "node-ports", "secured", "recovery"],
+    ids=["default", "five", "node-ports", "secured", "recovery", "scale-down"],
 )
 def test_objects_are_valid(values):
     apply(render(values, options=UPGRADE).values(), "--dry-run=server", "--validate=strict", "--warnings-as-errors")
@@ -120,6 +121,9 @@ def test_scaling():
     refused({"replicas": 3, "removedNodes": [4]}, "would remove node 3")
     refused({"replicas": 1, "removedNodes": [1, 2, 3, 4]}, "cannot be removed")
     assert upgrade({"replicas": 3, "removedNodes": [3, 4]})["spec"]["replicas"] == 3
+    assert "kafka-removal" in run("helm", "get", "hooks", "kafka", "--namespace", "space")
+    upgrade({}, "--reuse-values")
+    assert "kafka-removal" not in run("helm", "get", "hooks", "kafka", "--namespace", "space")
 
 
 @pytest.mark.parametrize("config", [{}, {"ssl.key.password": "x"}], ids=["config-map", "secret"])

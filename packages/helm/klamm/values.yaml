@@ -12,6 +12,8 @@ controllers: 0
 removedNodes: []
 # Pause between the nodes of a rolling restart. It must exceed the time for which the cluster's DNS caches answers.
 minReadySeconds: 35
+# A pod that starts is ready only once its replicas are in sync, so rolling restarts and drains wait for that.
+waitForInSync: true
 
 image:
   repository: klamm
@@ -23,8 +25,10 @@ imagePullSecrets: []
 # Broker configuration: the keys of Apache Kafka's server.properties. It is stored in a ConfigMap, or in a Secret if a
 # key is about a credential. `advertised.listeners` may contain $(POD) and $(NAMESPACE). As in that file, a backslash
 # is an escape character. Numbers above 2^53 need quotes.
+# In production, add `klamm.cluster.auto.create: false` after the installation: empty volumes then found no new cluster.
 config: {}
 # `helm upgrade` first lets the new image check the new configuration in a Job, and changes nothing if that fails.
+# A second Job checks that removedNodes have no replicas.
 checkConfig: true
 
 # Name of the listener on port 9092. Defaults to its security protocol.

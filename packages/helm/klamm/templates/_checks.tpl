@@ -111,6 +111,9 @@
 {{- $name := include "klamm.name" . }}
 {{- $hasBegun := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "template" "spec" "initContainers" list }}
 {{- if and (or $restore.location $restore.remote) (not $hasBegun) }}
+{{- if eq (get .Values.config "klamm.cluster.auto.create" | toString | lower) "false" }}
+{{- fail "a restore founds the cluster again: set klamm.cluster.auto.create=true in config, or remove the restore values once it is done" }}
+{{- end }}
 {{- /* Only the claims that a StatefulSet has created have its labels. */}}
 {{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
 {{- if and (regexMatch (printf `^data-%s-\d+$` (regexQuoteMeta $name)) .metadata.name) (eq (dig "metadata" "labels" "app.kubernetes.io/instance" "" .) $name) }}

@@ -22,7 +22,7 @@ Every template begins with this: it is empty if the chart is disabled. It also a
 {{- end }}
 {{- $_ := set $.Values $name $section }}
 {{- end }}
-{{- range $key, $value := dict "minReadySeconds" 35 "checkConfig" true }}
+{{- range $key, $value := dict "minReadySeconds" 35 "waitForInSync" true "checkConfig" true }}
 {{- if not (hasKey $.Values $key) }}{{ $_ := set $.Values $key $value }}{{ end }}
 {{- end }}
 {{- if ne (toString .Values.enabled) "false" }}true{{ end }}

@@ -19,7 +19,7 @@
 {{- end }}
 {{- $volumes = append $volumes $volume }}
 {{- end }}
-{{- $container := omit (first $pod.containers) "ports" "readinessProbe" "livenessProbe" }}
+{{- $container := omit (first $pod.containers) "ports" "startupProbe" "readinessProbe" "livenessProbe" }}
 {{- range concat $container.env ($container.envFrom | default list) }}
 {{- with or .secretRef .configMapRef (.valueFrom).secretKeyRef (.valueFrom).configMapKeyRef }}{{ $_ := set . "optional" true }}{{ end }}
 {{- end }}

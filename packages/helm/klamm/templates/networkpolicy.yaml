@@ -25,6 +25,16 @@ spec:
               app.kubernetes.io/name: klamm-backup
               app.kubernetes.io/instance: {{ include "klamm.name" . }}
     {{- end }}
+    {{- if and .Values.checkConfig (gt (int .Values.replicas) (include "klamm.controllers" . | int)) }}
+    # The Job that precedes a scale-down runs while this policy is still in place.
+    - ports:
+        - port: kafka
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: klamm-check
+              app.kubernetes.io/instance: {{ include "klamm.name" . }}
+    {{- end }}
     # A rule without peers admits everybody, so an empty list gets no rule.
     {{- range $port, $peers := dict "kafka" .Values.networkPolicy.clients "admin" .Values.networkPolicy.admin }}
     {{- with $peers }}

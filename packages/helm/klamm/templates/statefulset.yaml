@@ -81,6 +81,16 @@ spec:
             - name: external
               containerPort: 9094
             {{- end }}
+          {{- if and $isCluster .Values.waitForInSync }}
+          # Only a start waits for the replicas: a running node that falls behind stays in the Services.
+          startupProbe:
+            httpGet:
+              path: /readyz?include=in-sync&exclude=disk-space
+              port: admin
+            periodSeconds: 5
+            # No limit in practice, as a restart would not speed up the copying.
+            failureThreshold: 1000000
+          {{- end }}
           readinessProbe:
             httpGet:
               # A node with a full disk stays in the Services: it serves reads, and the deletions that free it.

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# The command of the backup's Job: connects as the nodes do. The arguments are those of klamm backup.
+# Begins the command of a Job: writes the settings with which a client connects as the nodes do.
 set -eu
 settings=/etc/klamm-client/client.properties
 if [ ! -e "$settings" ]; then
@@ -17,4 +17,3 @@ if [ ! -e "$settings" ]; then
     printf '%s\n' sasl.mechanism=PLAIN "sasl.jaas.config=$login" >>"$settings"
   fi
 fi
-exec klamm backup --command-config "$settings" "$@"
