@@ -80,7 +80,8 @@ pub(crate) struct Arguments {
     /// free id is chosen
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     pub join: Vec<String>,
-    /// HTTP address of the console, /metrics, /healthz and /readyz (variable: KLAMM_ADMIN_LISTEN) [default: localhost:9404, or a
+    /// HTTP address of the console, /metrics, /healthz and /readyz (variable: KLAMM_ADMIN_LISTEN). The other nodes of
+    /// klamm cluster use the next ports [default: localhost:9404, or a
     /// free port if that is in use]
     #[arg(long, value_name = "HOST:PORT")]
     pub admin_listen: Option<String>,

@@ -9,7 +9,8 @@ use super::{Action, Arguments, Environment, NodeOptions, commands, import};
 
 /// Options that may also follow `cluster`. They are not global: clap would drop the values before a subcommand if
 /// there are some after it.
-const OF_NODES: [&str; 10] = [
+const OF_NODES: [&str; 11] = [
+    "admin_listen",
     "tls",
     "users",
     "allow",
@@ -68,6 +69,7 @@ impl CommandLine {
             }
             options.node = options.node.or(NodeOptions::from_matches(after));
             let list = |id: &str| after.get_many::<String>(id).into_iter().flatten().cloned();
+            options.admin_listen = after.get_one::<String>("admin_listen").cloned().or(options.admin_listen);
             options.tls |= after.get_flag("tls");
             options.users.extend(list("users"));
             options.allow.extend(list("allow"));
@@ -114,7 +116,7 @@ fn keep_values_before_subcommand(options: &mut Arguments, arguments: &[OsString]
 fn warnings(options: &Arguments, matches: &ArgMatches) -> Vec<String> {
     let mut warnings = Vec::new();
     let unused: &[&str] = if options.is_for_broker_or_cluster() {
-        &["listen", "advertise", "join", "admin_listen", "seed", "lab"]
+        &["listen", "advertise", "join", "seed", "lab"]
     } else {
         &OF_NODES
     };

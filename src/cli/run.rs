@@ -15,6 +15,7 @@ use klamm_container::Handover;
 use klamm_metadata::recover::Recovery;
 use klamm_quorum::export::export_directory;
 use klamm_server::logging;
+use klamm_server::node::cluster::own_address::MissingRoute;
 use klamm_storage::Store;
 
 /// Logger of the messages about the process as a whole.
@@ -88,7 +89,23 @@ fn run_command(line: CommandLine) -> Result<(), Box<dyn Error>> {
             let stopping = signals::stop_requests()?;
             block_on(options.run_cluster(&environment, cluster, &stopping))
         }
-        None => serve(&options, &environment, settings, &directories, &factors, levels, container),
+        None => {
+            let data = Some(settings.data_dir.as_path()).filter(|_| !settings.ephemeral);
+            let missing =
+                MissingRoute::find(&settings.broker, &settings.listeners, &settings.controllers, data);
+            if let Some(route) = missing {
+                let stopping = signals::stop_requests()?;
+                route.wait(&stopping)?;
+                if options.tls {
+                    // The certificate has to name the addresses that the machine has now.
+                    (settings, _, _) = options.settings_and_directories(&environment)?;
+                }
+                if stopping.is_cancelled() {
+                    return Ok(());
+                }
+            }
+            serve(&options, &environment, settings, &directories, &factors, levels, container)
+        }
     }
 }
 
