@@ -1,24 +1,28 @@
 //! Completes the settings of a node that restarts or joins a cluster: its id, the cluster id, and the controllers.
 
-use std::net::{IpAddr, UdpSocket};
+use std::net::UdpSocket;
 use std::sync::Arc;
 
 use super::settings::Settings;
 use klamm_base::clock::Clock;
+use klamm_base::types::NodeId;
 use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
 use klamm_config::key::ConfigError;
 use klamm_config::listener::{self, Listener};
 use klamm_config::meta_properties::MetaProperties;
+use klamm_quorum::other_voters::{self, OtherVoter};
 use klamm_server::node::cluster::discovery::{
     Questions, check_node_secret, find, has_node_secret, warn_if_unreachable,
 };
+use klamm_server::node::cluster::own_address::{Others, is_loopback, lacks_host};
 use klamm_server::node::{BrokerHandles, StartError};
 
 /// Completes the settings from the data directory or, if that is empty, from the cluster.
 pub(super) async fn resolve(
     settings: Settings,
     owner: Option<&MetaProperties>,
+    stored: &[OtherVoter],
     clock: &Clock,
 ) -> Result<Settings, StartError> {
     let is_chosen = settings.config.layers.get("node.id").is_none();
@@ -31,8 +35,9 @@ pub(super) async fn resolve(
         _ => settings,
     };
     if owner.is_some() || matches!(settings.controllers, Controllers::Fixed(_)) {
-        Box::pin(check_node_secret(&settings.config, &settings.controllers, clock)).await?;
+        Box::pin(check_node_secret(&settings.config, &settings.controllers, stored, clock)).await?;
     }
+    check_stored_voters(&settings, stored).await?;
     let formatted = owner.and_then(|owner| owner.initial_controllers.clone());
     if let Some(controllers) = formatted.filter(|controllers| !controllers.is_empty()) {
         return Ok(Settings { controllers: Controllers::Formatted(controllers), ..settings });
@@ -51,10 +56,12 @@ pub(super) async fn resolve(
             found.id
         )));
     }
+    let controllers: Vec<_> = found.controllers.iter().map(|(_, address)| address.clone()).collect();
     if config.controller_quorum_auto_join_enable {
-        check_addresses(config, &settings.listeners, &found.controllers).await?;
+        check_addresses(config, &settings.listeners, &controllers).await.map_err(StartError::Join)?;
+        check_not_at_voter(&settings, &found.controllers, is_chosen).await?;
     }
-    Box::pin(warn_if_unreachable(&found.controllers, servers, config, clock)).await;
+    Box::pin(warn_if_unreachable(&controllers, servers, config, clock)).await;
     let config = if is_chosen {
         let free = found.free_id().unwrap_or(settings.config.node_id);
         Arc::unwrap_or_clone(with_node_id(&settings.config, free)?)
@@ -65,8 +72,82 @@ pub(super) async fn resolve(
     Ok(Settings {
         config,
         cluster_id: settings.cluster_id.or(Some(found.id)),
-        controllers: Controllers::Bootstrap(found.controllers),
+        controllers: Controllers::Bootstrap(controllers),
         ..settings
+    })
+}
+
+/// Keeps the file of the other voters up to date until the node stops.
+pub(super) async fn record_voters(
+    handles: Arc<BrokerHandles>,
+    own_host: Arc<str>,
+    mut recorded: Vec<OtherVoter>,
+) {
+    let (metadata, mut next_offset) = (&handles.metadata, 0);
+    loop {
+        let changed = metadata.wait_until(&handles.clock, i64::MAX, |image| image.offset >= next_offset);
+        if handles.stopping.run_until_cancelled(changed).await.is_none() {
+            return;
+        }
+        next_offset = metadata.image().offset + 1;
+        let voters =
+            metadata.quorum().stored_voters().map(|all| other_voters::of(&all, handles.node_id, &own_host));
+        let Some(voters) = voters.filter(|voters| *voters != recorded) else { continue };
+        let directory = handles.logs.store().directory().to_owned();
+        match tokio::task::spawn_blocking(move || other_voters::write(&directory, &voters).map(|()| voters))
+            .await
+        {
+            Ok(Ok(written)) => recorded = written,
+            Ok(Err(error)) => klamm_base::warn!(%error, "cannot record the addresses of the voters"),
+            Err(_) => return,
+        }
+    }
+}
+
+/// A second voter at one address raises the majority, although only one of the two can run. An explicit id is taken for
+/// a replacement whose predecessor is decommissioned later.
+async fn check_not_at_voter(
+    settings: &Settings,
+    voters: &[(NodeId, (String, u16))],
+    is_chosen: bool,
+) -> Result<(), StartError> {
+    let node_id = settings.config.node_id;
+    let Some(own) = settings.listeners.iter().find(|own| own.kind.serves_controller()) else { return Ok(()) };
+    let (mut host, port) = own.advertised.clone().unwrap_or_else(|| (own.host.clone(), own.port));
+    if lacks_host(own) {
+        let cluster = Controllers::Bootstrap(voters.iter().map(|(_, address)| address.clone()).collect());
+        host = Others::new(&cluster, &[], node_id).own_host().unwrap_or_default();
+    }
+    let resolved: Vec<_> =
+        tokio::net::lookup_host((host.as_str(), port)).await.into_iter().flatten().collect();
+    let taken = voters.iter().find(|(id, (other, other_port))| {
+        let is_same_host = *other == host || resolved.iter().any(|own| other.parse() == Ok(own.ip()));
+        is_same_host && *other_port == port && (is_chosen || *id != node_id)
+    });
+    let Some((id, _)) = taken else { return Ok(()) };
+    let problem = format!(
+        "the data directory is empty, but {} is the address of node {id}",
+        listener::host_port(&host, port)
+    );
+    if is_chosen {
+        return Err(StartError::Join(format!(
+            "{problem}. Mount that node's volume, or choose another address. If its data is lost, replace it with --override node.id={id}"
+        )));
+    }
+    klamm_base::warn!("{problem}, which counts toward the majority until you run: klamm decommission {id}");
+    Ok(())
+}
+
+/// Applies [`check_addresses`] to a voter that restarts, as it would store its new address.
+async fn check_stored_voters(settings: &Settings, stored: &[OtherVoter]) -> Result<(), StartError> {
+    let of_quorum = settings.listeners.iter().find(|own| own.kind.serves_controller());
+    let Some(own) = of_quorum else { return Ok(()) };
+    let remote: Vec<_> = stored.iter().filter(|one| !one.is_local).map(|one| one.address.clone()).collect();
+    check_addresses(&settings.config, std::slice::from_ref(own), &remote).await.map_err(|problem| {
+        StartError::Join(format!(
+            "{problem}. If all nodes have moved here, delete {} in the data directory",
+            other_voters::FILE
+        ))
     })
 }
 
@@ -99,10 +180,10 @@ async fn check_addresses(
     config: &BrokerConfig,
     listeners: &[Listener],
     controllers: &[(String, u16)],
-) -> Result<(), StartError> {
+) -> Result<(), String> {
     let has_loopback = |own: &&Listener| {
         let host = own.advertised.as_ref().map_or(&own.host, |(host, _)| host);
-        host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+        is_loopback(host)
     };
     let of_quorum = listeners.iter().find(|own| own.kind.serves_controller());
     let Some(own) = of_quorum.into_iter().chain(listener::inter_broker(config, listeners)).find(has_loopback)
@@ -114,11 +195,11 @@ async fn check_addresses(
         let addresses = tokio::net::lookup_host((host.as_str(), *port)).await.into_iter().flatten();
         let are_local = addresses.map(|one| one.ip().is_loopback() || UdpSocket::bind((one.ip(), 0)).is_ok());
         if are_local.max() == Some(false) {
-            return Err(StartError::Join(format!(
+            return Err(format!(
                 "{host} is another machine, and cannot reach the loopback address of listener {}: \
                  correct --listen and --advertise, or listeners and advertised.listeners",
                 own.name
-            )));
+            ));
         }
     }
     Ok(())
@@ -149,10 +230,33 @@ mod tests {
         let configured = crate::tests::cluster::settings(1, 0, "/d".into(), &[], &[]);
         let clock = Clock::virtual_at(0);
         let free = Settings { config: BrokerConfig::default(), ..configured.clone() };
-        let ids = [configured, free].map(|settings| resolve(settings, Some(&owner), &clock));
+        let ids = [configured, free].map(|settings| resolve(settings, Some(&owner), &[], &clock));
         let [configured, free] = ids;
         assert_eq!(configured.await.expect("it resolves").config.node_id, 1);
         assert_eq!(free.await.expect("it resolves").config.node_id, 3);
+    }
+
+    #[tokio::test]
+    async fn no_id_is_chosen_at_the_address_of_a_voter() {
+        let voters = [(3, ("127.0.0.1".to_owned(), 3))];
+        for (port, is_chosen, is_refused) in [(3, true, true), (4, true, false), (3, false, false)] {
+            let settings = crate::tests::cluster::settings(1, port, "/d".into(), &[], &[]);
+            let refusal = check_not_at_voter(&settings, &voters, is_chosen).await.err();
+            assert_eq!(
+                refusal.map(|error| error.to_string().ends_with("node.id=3")),
+                is_refused.then_some(true)
+            );
+        }
+    }
+
+    /// Nothing is sent to the address.
+    #[tokio::test]
+    async fn a_voter_does_not_restart_on_loopback_beside_other_machines() {
+        let settings = crate::tests::cluster::settings(1, 0, "/d".into(), &[], &[]);
+        for is_local in [false, true] {
+            let stored = [OtherVoter { address: ("192.0.2.1".to_owned(), 1), is_local }];
+            assert_eq!(check_stored_voters(&settings, &stored).await.is_ok(), is_local);
+        }
     }
 
     /// Nothing is sent to the addresses.

@@ -7,6 +7,7 @@ mod address;
 mod admin;
 mod backup;
 mod console;
+mod founding;
 mod join;
 mod listeners;
 mod node;
@@ -33,7 +34,7 @@ use klamm_security::caller::Caller;
 use klamm_seed as seed;
 use klamm_server::api::local::OwnController;
 use klamm_server::node::BrokerHandles;
-use klamm_server::node::cluster::lifecycle;
+use klamm_server::node::cluster::{lifecycle, retirement};
 use klamm_server::node::readiness::Progress;
 use klamm_storage::Store;
 
@@ -69,9 +70,15 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// Waits until the store has failed permanently and needs a restart.
+    /// Waits until the store has failed permanently and needs a restart, or another directory has replaced it.
     pub fn broken(&self) -> impl Future<Output = StorageError> + Send + use<> {
-        self.handles.logs.store().broken()
+        let (broken, retired) = (self.handles.logs.store().broken(), retirement::retired(&self.handles));
+        async move {
+            tokio::select! {
+                error = broken => error,
+                error = retired => error,
+            }
+        }
     }
 
     /// Address for Kafka clients: that of the first broker listener, or of the first listener on a node that is

@@ -19,6 +19,7 @@ use klamm_config::cluster::Controllers;
 use klamm_config::listener::{Listener as ListenerConfig, ListenerKind, host_port, inter_broker};
 use klamm_metadata::image::{Delta, Endpoint};
 use klamm_metadata::{Image, ImageListener, Metadata};
+use klamm_quorum::other_voters::OtherVoter;
 use klamm_security::sasl::Mechanism;
 use klamm_security::tls::ClientAuth;
 use klamm_server::api::{ContainerNetwork, Listener};
@@ -28,7 +29,7 @@ use klamm_server::net::listener::{self, NetOptions};
 use klamm_server::net::local::LocalListener;
 use klamm_server::net::sockets::{SocketOptions, Sockets};
 use klamm_server::net::tls::ListenerTls;
-use klamm_server::node::cluster::discovery;
+use klamm_server::node::cluster::own_address::Others;
 use klamm_server::node::security::certificates::Certificates;
 use klamm_server::node::security::listener::{ListenerSecurity, invalid};
 use klamm_server::node::security::protection::{self, Protection};
@@ -150,11 +151,17 @@ fn for_brokers<'a>(bound: &'a [Bound], config: &BrokerConfig) -> &'a Bound {
     bound.iter().find(|one| one.config.name == *name).unwrap_or(&bound[0])
 }
 
-pub(super) fn endpoints(bound: &[Bound], controllers: Controllers, config: &BrokerConfig) -> Endpoints {
+pub(super) fn endpoints(
+    bound: &[Bound],
+    controllers: Controllers,
+    stored: &[OtherVoter],
+    config: &BrokerConfig,
+) -> Endpoints {
     let lacks_address =
         |one: &Bound| one.config.advertised.is_none() && one.sockets.local().ip().is_unspecified();
     let needs_own_host = bound.iter().any(lacks_address);
-    let own_host = needs_own_host.then(|| discovery::own_host(&controllers, config.node_id)).flatten();
+    let own_host =
+        needs_own_host.then(|| Others::new(&controllers, stored, config.node_id).own_host()).flatten();
     let of = |serves: fn(ListenerKind) -> bool| {
         let serving = bound.iter().filter(|bound| serves(bound.config.kind));
         serving.map(|bound| endpoint(bound, own_host.as_deref())).collect()

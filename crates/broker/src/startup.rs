@@ -12,23 +12,27 @@ use tokio_util::task::TaskTracker;
 use crate::admin::{self, Admin};
 use crate::listeners::{self, Bound};
 use crate::node::HttpSecurity;
-use crate::{Broker, DataDirectory, RegistryListener, Settings, backup, console, join, remote, topics};
+use crate::{
+    Broker, DataDirectory, RegistryListener, Settings, backup, console, founding, join, remote, topics,
+};
 use klamm_base::clock::{Clock, StoryClock};
 use klamm_base::process::temporary::Temporary;
+use klamm_config::BrokerConfig;
 use klamm_config::meta_properties::StoreOptions;
 use klamm_console::NodeInfo;
 use klamm_metadata::command::NewTopic;
+use klamm_quorum::other_voters::{self, OtherVoter};
 use klamm_server::api::local::OwnController;
 use klamm_server::components::{self, Environment, tasks};
 use klamm_server::exporter::{Exporter, sampler};
 use klamm_server::faults::Faults;
 use klamm_server::net::sockets::{SocketOptions, Sockets};
-use klamm_server::node::cluster::lifecycle;
+use klamm_server::node::cluster::{lifecycle, retirement};
 use klamm_server::node::readiness::Progress;
 use klamm_server::node::security::certificates::Certificates;
 use klamm_server::node::security::grants::{self, Grants};
 use klamm_server::node::security::{outbound, reload};
-use klamm_server::node::{Service, StartError, upkeep};
+use klamm_server::node::{BrokerHandles, Service, StartError, upkeep};
 use klamm_storage::{Memory, Store};
 
 /// Everything that a broker starts with: `Startup { seed, ..Startup::new(settings) }.start().await`.
@@ -63,6 +67,7 @@ pub struct Startup {
 struct Prepared {
     settings: Settings,
     is_new: bool,
+    voters: Vec<OtherVoter>,
     listeners: Vec<Bound>,
     admin: Option<Sockets>,
     certificates: Arc<Certificates>,
@@ -78,7 +83,16 @@ impl Prepared {
             }
             DataDirectory::Temporary(_) => None,
         };
-        let settings = join::resolve(settings, owner.as_ref(), clock).await?;
+        let voters = match &settings.data {
+            DataDirectory::Kept(path) if owner.is_some() => {
+                retirement::check(path)?;
+                other_voters::read(path)
+            }
+            DataDirectory::Kept(_) | DataDirectory::Temporary(_) => Vec::new(),
+        };
+        let settings = join::resolve(settings, owner.as_ref(), &voters, clock).await?;
+        let settings =
+            if owner.is_none() { Box::pin(founding::guard(settings, clock)).await? } else { settings };
         let sockets = SocketOptions::of(&settings.config);
         let directory = match &settings.data {
             DataDirectory::Kept(path) => Some(path.as_path()),
@@ -89,7 +103,7 @@ impl Prepared {
         let listeners =
             listeners::bind(settings.listeners.clone(), first, &settings.config, &certificates).await?;
         let admin = listeners::bind_admin(settings.admin.clone(), sockets).await?;
-        Ok(Self { settings, is_new: owner.is_none(), listeners, admin, certificates, console: None })
+        Ok(Self { settings, is_new: owner.is_none(), voters, listeners, admin, certificates, console: None })
     }
 }
 
@@ -156,7 +170,7 @@ impl Startup {
         &mut self,
         prepared: Prepared,
     ) -> Result<(Broker, Vec<NewTopic>, Option<Grants>), StartError> {
-        let Prepared { settings, is_new, listeners, admin, certificates, console } = prepared;
+        let Prepared { settings, is_new, voters, listeners, admin, certificates, console } = prepared;
         let remote = remote::Prepared::new(&settings.config, self.faults.is_some())?;
         let config = Arc::new(settings.config);
         let (data, temporary) = match settings.data {
@@ -166,7 +180,7 @@ impl Startup {
                 (made.path().to_owned(), Some(made))
             }
         };
-        let endpoints = listeners::endpoints(&listeners, settings.controllers.clone(), &config);
+        let endpoints = listeners::endpoints(&listeners, settings.controllers.clone(), &voters, &config);
         let cluster_id =
             settings.cluster_id.or_else(|| endpoints.controllers.cluster_id().filter(|_| is_new));
         let options = StoreOptions { node_id: config.node_id, cluster_id };
@@ -181,6 +195,7 @@ impl Startup {
             start_backups: backup::start,
         };
         let open = if temporary.is_some() { Store::open_temporary } else { Store::open_in };
+        let is_lasting = temporary.is_none() && self.memory.is_none();
         let store = open(&data, &options, self.memory.take())?;
         let remote = remote.map(|remote| remote.open(&environment.clock)).transpose()?;
         let address = endpoints.address.clone();
@@ -212,6 +227,9 @@ impl Startup {
         let tasks = TaskTracker::new();
         tasks::run_isr_changes(&handles, &own_controller, &tasks);
         reload::run(&handles, &tasks).await;
+        if is_lasting {
+            tasks.spawn(join::record_voters(Arc::clone(&handles), Arc::clone(&address.host), voters));
+        }
         let info = NodeInfo { id: config.node_id, listeners: listeners::for_clients(&listeners) };
         let hosts = console::hosts(console.as_ref(), &info, &config);
         let (kafka, node) =
@@ -236,12 +254,7 @@ impl Startup {
         if let Some(remote) = remote {
             remote.run(&handles, &node, &tasks);
         }
-        tasks::run_retention(&handles, &config, &tasks);
-        tasks::run_cleaner(&handles, &tasks);
-        upkeep::run_token_expiry(&handles, &config, &tasks);
-        upkeep::run_metrics_upkeep(&handles, &tasks);
-        tasks::run_broker_checks(&handles, &tasks);
-        tasks::run_leaderless_reports(&handles, &tasks);
+        run_upkeep(&handles, &config, &tasks);
         tasks::run_join_check(&handles, settings.controllers, &tasks);
         let broker = Broker {
             handles,
@@ -258,6 +271,15 @@ impl Startup {
         };
         Ok((broker, topics, grants))
     }
+}
+
+fn run_upkeep(handles: &Arc<BrokerHandles>, config: &BrokerConfig, tasks: &TaskTracker) {
+    tasks::run_retention(handles, config, tasks);
+    tasks::run_cleaner(handles, tasks);
+    upkeep::run_token_expiry(handles, config, tasks);
+    upkeep::run_metrics_upkeep(handles, tasks);
+    tasks::run_broker_checks(handles, tasks);
+    tasks::run_leaderless_reports(handles, tasks);
 }
 
 impl Broker {

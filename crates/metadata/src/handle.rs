@@ -27,6 +27,7 @@ use super::image::{Delta, Endpoint, Image};
 use super::loader::Loader;
 use super::own_epoch::OwnEpoch;
 use super::publisher::{ImageListener, Publisher, ReplicaListener, TopicConfigs};
+use super::rollback::{Opened, Rollback};
 use super::snapshot::Due;
 use super::start::{BootState, Node, log_config, quorum_config};
 use super::status::{Counters, Status};
@@ -221,6 +222,7 @@ impl Metadata {
             let effect = "other replicas take over; records that no other replica has may be lost";
             klamm_base::warn!(effect, "unclean shutdown, the latest writes may be missing");
         }
+        let unchecked = rollback_check(&options, &boot);
         let (quorum, events) = open_quorum(&options).await?;
         let mut random = StdRng::seed_from_u64(options.seed);
         let node = Node {
@@ -256,6 +258,8 @@ impl Metadata {
                 incarnation_id: registration.incarnation_id,
                 logs: Arc::clone(&options.logs),
                 replicas: options.replicas.clone(),
+                rollback: Arc::new(Mutex::new(if leads_alone { Rollback::Done } else { unchecked })),
+                has_registered: Arc::default(),
             },
             settings: settings.clone(),
             shared: Arc::clone(&shared),
@@ -669,6 +673,20 @@ where
         // The client may have disconnected.
         let _ = self.sender.send(Err(error));
     }
+}
+
+/// Has to precede [`open_quorum`], after which the metadata log grows.
+fn rollback_check(options: &MetadataOptions, boot: &BootState) -> Rollback {
+    if options.replicas.is_none() {
+        return Rollback::Done;
+    }
+    let log = options.logs.get(CLUSTER_METADATA_TOPIC_ID, 0);
+    Rollback::Unchecked(Opened {
+        directory_id: options.store.properties().directory_id,
+        // An empty log is that of a new or imported directory, and proves nothing.
+        log_end: log.map(|log| log.offsets().log_end).filter(|end| *end > 0).unwrap_or(Offset::MAX),
+        previous_broker_epoch: boot.previous_broker_epoch(),
+    })
 }
 
 async fn open_quorum(

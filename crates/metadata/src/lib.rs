@@ -9,7 +9,7 @@
 //! - `active`: task of the active controller;
 //! - [`recover`]: restart of a single node as a cluster of its own;
 //! - [`imported`]: state that a node takes over from Apache Kafka's directories;
-//! - `publisher`: applies images to the logs of this broker;
+//! - `publisher`: applies images to the logs of this broker; `rollback`: detects an earlier copy of the directory;
 //! - [`Metadata`]: interface for the rest of the broker.
 
 mod active;
@@ -25,6 +25,7 @@ pub(crate) mod loader;
 mod own_epoch;
 mod publisher;
 pub mod recover;
+mod rollback;
 pub mod snapshot;
 mod start;
 mod status;

@@ -1,13 +1,16 @@
 //! Applies metadata images to the logs of this broker.
 
-use std::cell::{LazyCell, OnceCell};
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use parking_lot::Mutex;
 use uuid::Uuid;
 
 use super::image::{ConfigResource, Delta, Image, PartitionImage, ResourceType, TopicImage, may_be_tiered};
 use super::own_epoch::OwnEpoch;
+use super::rollback::Rollback;
 use klamm_base::error::StorageError;
 use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, NodeId};
 use klamm_config::dynamic::is_state;
@@ -44,6 +47,9 @@ pub(crate) struct Publisher {
     pub logs: Arc<LogManager>,
     /// Fetchers of this broker's followers; `None` if the node is only a controller.
     pub replicas: Option<Arc<dyn ReplicaListener>>,
+    pub rollback: Arc<Mutex<Rollback>>,
+    /// True once the logs were checked against an image with the registration of this process.
+    pub has_registered: Arc<AtomicBool>,
 }
 
 impl Publisher {
@@ -95,15 +101,19 @@ impl Publisher {
             replicas.before_role_change(image, topics, config);
         }
         let registered = self.is_registered(image);
-        let store = self.logs.store();
-        let directories = LazyCell::new(|| {
-            [vec![store.properties().directory_id], super::imported::directories(store)].concat()
-        });
         let configs = TopicConfigs::new(image, config);
-        for topic in topics.iter().filter_map(|id| image.topics.by_id(*id)) {
-            if !registered {
+        // Not before the registration, which a directory that was replaced does not get.
+        if self.own_epoch(image).is_some() && !self.has_registered.load(Ordering::Relaxed) {
+            let store = self.logs.store();
+            let directories =
+                [vec![store.properties().directory_id], super::imported::directories(store)].concat();
+            for topic in image.topics.iter() {
                 self.drop_former_replicas(&directories, topic, &configs)?;
             }
+            self.has_registered.store(true, Ordering::Relaxed);
+        }
+        self.rollback.lock().advance(self, image, &configs)?;
+        for topic in topics.iter().filter_map(|id| image.topics.by_id(*id)) {
             self.create_missing(topic, &configs)?;
             for (number, partition) in self.own(topic) {
                 let Some(log) = self.logs.get(topic.id, number) else { continue };

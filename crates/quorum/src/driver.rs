@@ -365,6 +365,7 @@ impl Executor {
     async fn restart_core(&mut self, problem: &ApiError, queue: &mut mpsc::UnboundedReceiver<Work>) -> bool {
         error!(%problem, "cannot write metadata log");
         let voters = self.shared.with_core(|core| core.membership().voters().clone()).unwrap_or_default();
+        let was_voter = self.shared.with_core(|core| core.was_voter) == Some(true);
         self.resign();
         self.shared.replace(None);
         self.appends.clear();
@@ -393,7 +394,8 @@ impl Executor {
                     self.config.seed = self.config.seed.wrapping_add(1);
                     self.config.auto_join |= self.shared.may_join.load(Ordering::Relaxed);
                     let now_ms = self.disk.clock.steady_ms();
-                    let started = QuorumCore::start(self.config.clone(), durable_state, now_ms);
+                    let mut started = QuorumCore::start(self.config.clone(), durable_state, now_ms);
+                    started.0.was_voter |= was_voter;
                     self.shared.replace(Some(started));
                     self.generation = self.shared.generation();
                     return true;

@@ -20,6 +20,7 @@ use super::feed::{self, Progress};
 use super::files::{SnapshotFiles, SnapshotReader};
 use super::lineage::{Lineage, are_forked};
 use super::meters::{Meters, QuorumRates};
+use super::voters::Voters;
 use super::watchdog;
 use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
@@ -437,6 +438,19 @@ impl Quorum {
     #[doc(hidden)]
     pub fn is_joining(&self) -> bool {
         self.shared.with_core(|core| core.is_joining()).unwrap_or(false)
+    }
+
+    /// True if another directory has taken the place of this process among the voters.
+    #[doc(hidden)]
+    pub fn is_replaced(&self) -> bool {
+        self.shared.with_core(|core| core.is_replaced()).unwrap_or(false)
+    }
+
+    /// Returns the voters in the log; `None` for a static quorum, and while the disk cannot be written.
+    #[doc(hidden)]
+    pub fn stored_voters(&self) -> Option<Voters> {
+        self.shared
+            .with_core(|core| core.membership().can_change().then(|| core.membership().voters().clone()))?
     }
 
     /// Returns how long this node has had no leader, with the unreachable voters; `None` if it has one, or leads.

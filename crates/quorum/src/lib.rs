@@ -8,6 +8,7 @@
 //!   committed records to the listener; `wire`: requests to other nodes; `disk`: durable state;
 //! - `contact`: unreachable voters while there is no leader; `lineage`: refuses the leader of another history;
 //! - `watchdog`: makes a leader resign when its disk hangs;
+//! - [`other_voters`]: their addresses, for the steps of a startup that precede opening the log;
 //! - [`offline`]: log of a node that is not running; [`export`]: the log as a file for Kafka's tools.
 //!
 //! The only voter becomes leader at the start without an election, in a new epoch each time. Its records are
@@ -26,6 +27,7 @@ mod handle;
 mod lineage;
 mod meters;
 pub mod offline;
+pub mod other_voters;
 pub mod voters;
 mod watchdog;
 mod wire;

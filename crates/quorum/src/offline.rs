@@ -118,6 +118,7 @@ impl OfflineLog {
             voters: Some(Voters::only(voter)),
             kraft_version: super::control::KRAFT_VERSION,
         };
+        super::other_voters::write(self.disk.store.directory(), &[])?;
         self.disk.files.write(id, &contents, self.disk.clock.now_ms(), values)
     }
 

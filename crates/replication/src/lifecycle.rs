@@ -50,7 +50,7 @@ pub struct Heartbeat {
     pub current_metadata_offset: Offset,
     /// True if the broker is not ready to serve.
     pub want_fence: bool,
-    /// True if the broker next_request to shut down.
+    /// True if the broker wants to shut down.
     pub want_shut_down: bool,
 }
 
@@ -87,6 +87,12 @@ pub struct Lifecycle {
     /// Epoch of the last registration.
     broker_epoch: Option<OwnEpoch>,
     is_registered: bool,
+    /// True if the controller has refused that epoch.
+    is_stale: bool,
+    /// True if the metadata shows that no other running process can have this broker's id.
+    is_id_free: bool,
+    /// True if the last registration was refused because another process has the id.
+    is_duplicate: bool,
     ready_to_unfence: bool,
     /// False while the disk cannot be written. Such a broker does not apply metadata either.
     can_write: bool,
@@ -106,6 +112,9 @@ impl Lifecycle {
             state: BrokerState::Starting,
             broker_epoch: None,
             is_registered: false,
+            is_stale: false,
+            is_id_free: false,
+            is_duplicate: false,
             ready_to_unfence: false,
             can_write: true,
             in_flight: false,
@@ -138,6 +147,11 @@ impl Lifecycle {
         self.broker_epoch.map_or(-1, OwnEpoch::get)
     }
 
+    /// True if the last registration was refused because another process has the id.
+    pub(crate) fn is_duplicate(&self) -> bool {
+        self.is_duplicate
+    }
+
     /// Time of the next request; `None` while one is in flight, and after the end.
     pub fn deadline_ms(&self) -> Option<i64> {
         let waits = !self.in_flight && self.state != BrokerState::ShuttingDown;
@@ -154,7 +168,9 @@ impl Lifecycle {
             return None;
         }
         self.in_flight = true;
-        let Some(broker_epoch) = self.broker_epoch.filter(|_| self.is_registered) else {
+        // A broker that cannot write has old metadata, and would take the id back from its replacement.
+        let registers = if self.is_stale { self.is_id_free && self.can_write } else { !self.is_registered };
+        let Some(broker_epoch) = self.broker_epoch.filter(|_| !registers) else {
             return Some(Communication::Register);
         };
         Some(Communication::Heartbeat(Heartbeat {
@@ -168,10 +184,12 @@ impl Lifecycle {
     /// Processes the response to a registration, which contains the broker epoch.
     pub fn registered(&mut self, now_ms: i64, answer: Result<i64, RequestFailure>) {
         self.in_flight = false;
+        self.is_duplicate = answer == Err(RequestFailure::Error(ErrorCode::DuplicateBrokerRegistration));
         match answer {
             Ok(broker_epoch) => {
                 self.broker_epoch = Some(OwnEpoch::granted(broker_epoch));
                 self.is_registered = true;
+                (self.is_stale, self.is_id_free) = (false, false);
                 self.next_ms = now_ms;
             }
             // The cluster uses a feature level that this broker does not support, so a retry is useless.
@@ -188,10 +206,10 @@ impl Lifecycle {
         let reply = match answer {
             Ok(reply) => reply,
             Err(refusal) => {
-                // The broker was unregistered. If another process has taken its id, the new registration is refused.
+                // The broker was unregistered, or another process has its id.
                 let unknown = [ErrorCode::StaleBrokerEpoch, ErrorCode::BrokerIdNotRegistered];
                 if unknown.map(RequestFailure::Error).contains(&refusal) {
-                    self.is_registered = false;
+                    self.is_stale = true;
                 }
                 self.after_failure(now_ms);
                 return;
@@ -245,6 +263,12 @@ impl Lifecycle {
             self.can_write = can_write;
             self.at_once(now_ms);
         }
+    }
+
+    /// Reports whether the metadata shows that no other running process can have this broker's id. Only then does a broker
+    /// that has lost its registration make a new one.
+    pub fn set_id_free(&mut self, is_free: bool) {
+        self.is_id_free = is_free;
     }
 
     /// Starts a controlled shutdown. A broker that serves waits until its leaderships are moved; any other stops at
@@ -345,6 +369,7 @@ mod tests {
             }
         }
         assert_eq!((now_ms, broker.state()), (60_000, BrokerState::ShuttingDown));
+        assert!(broker.is_duplicate());
     }
 
     #[test]
@@ -360,12 +385,25 @@ mod tests {
         for code in [ErrorCode::StaleBrokerEpoch, ErrorCode::BrokerIdNotRegistered] {
             let mut broker = Lifecycle::running(SETTINGS, OwnEpoch::granted(5), 0);
             assert_eq!(broker.next(1_999, 0), None);
+            broker.set_id_free(true);
             assert_eq!(broker.next(2_000, 0), heartbeat(5, 0, false, false));
             broker.heartbeat_answered(2_001, Err(RequestFailure::Error(code)));
             assert_eq!(broker.next(4_001, 0), Some(Communication::Register));
             broker.registered(4_002, Ok(9));
             assert_eq!(broker.next(4_002, 10), heartbeat(9, 10, false, false));
             assert_eq!(broker.state(), BrokerState::Running);
+        }
+    }
+
+    #[test]
+    fn a_broker_that_may_have_been_replaced_does_not_register_again() {
+        for (is_id_free, can_write) in [(false, true), (true, false)] {
+            let mut broker = Lifecycle::running(SETTINGS, OwnEpoch::granted(5), 0);
+            broker.set_id_free(is_id_free);
+            broker.set_can_write(0, can_write);
+            broker.next(2_000, 0);
+            broker.heartbeat_answered(2_000, Err(RequestFailure::Error(ErrorCode::StaleBrokerEpoch)));
+            assert_eq!(broker.next(4_000, 0), heartbeat(5, 0, !can_write, false));
         }
     }
 

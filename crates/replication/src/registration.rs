@@ -137,6 +137,16 @@ impl BrokerLifecycle {
         self.change(|core, now_ms| core.set_can_write(now_ms, can_write));
     }
 
+    /// See [`Lifecycle::set_id_free`].
+    pub fn set_id_free(&self, is_free: bool) {
+        self.core.lock().set_id_free(is_free);
+    }
+
+    /// True if the last registration was refused because another process has the id.
+    pub fn is_duplicate(&self) -> bool {
+        self.core.lock().is_duplicate()
+    }
+
     /// Sets the cordoned directories that heartbeats report (KIP-1066), and sends one at once if they are new.
     pub fn report_cordoned(&self, directories: Option<Vec<Uuid>>) {
         let before = std::mem::replace(&mut *self.cordoned.lock(), directories.clone());

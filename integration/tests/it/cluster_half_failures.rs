@@ -1,12 +1,14 @@
 //! Nodes that still run and answer, although their disk hangs or another process has replaced them.
 
+use std::fs;
 use std::time::Duration;
 
 use integration::cluster::client::name;
 use integration::cluster::work::{Load, under_load};
-use integration::cluster::{Cluster, Kind, Layout, Voters};
+use integration::cluster::{Cluster, Kind, Layout, PATIENCE, Voters};
 use integration::faults::Faults;
 use integration::load::Shape;
+use integration::until;
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 
@@ -71,10 +73,50 @@ fn a_replaced_process_does_not_act_for_its_successor() {
     cluster.launch(3);
     cluster.until("its replacement", |_| (leader.brokers()?.len() == 2).then_some(()));
     cluster.thaw(2);
-    cluster.until("ten attempts of the replaced process to register", |cluster| {
-        assert_eq!(leader.partitions(TOPIC)?[0].in_sync, [1], "the replacement has no record");
-        let log = cluster.node(2).log_text();
-        (log.contains("replication stopped") && log.matches("registration refused").count() >= 10)
-            .then_some(())
+    assert_eq!(exit_code(&mut cluster, 2), Some(3));
+    assert_eq!(leader.partitions(TOPIC).expect("the topic")[0].in_sync, [1], "the replacement has no record");
+
+    // The directory stays retired while its successor is down, until the operator chooses it.
+    cluster.kill9(3);
+    cluster.launch(2);
+    assert_eq!(exit_code(&mut cluster, 2), Some(1));
+    assert_eq!(cluster.node(2).log_text().matches("node 2 was replaced by").count(), 2);
+    fs::remove_file(cluster.node(2).data().join("retired")).expect("the marker");
+    cluster.launch(2);
+    cluster.until("its return", |_| (leader.partitions(TOPIC)?[0].in_sync.len() == 2).then_some(()));
+}
+
+#[test]
+fn a_directory_that_starts_beside_its_replacement_retires_with_its_records() {
+    let layout = Layout::one(Kind::Klamm)
+        .with_extra_nodes(2, Kind::Klamm, "broker")
+        .with("offsets.topic.num.partitions", "1")
+        .with("offsets.topic.replication.factor", "2")
+        .with("broker.heartbeat.interval.ms", "200")
+        .with_node_config(3, "node.id", "2");
+    let mut cluster = Cluster::prepare(layout);
+    cluster.launch_all(2);
+    let routes = cluster.routes_to([1]);
+    routes.create_topic(TOPIC, 1, 2, &[]);
+    under_load(&mut cluster, &load(1), |cluster, progress| {
+        progress.await_batches(cluster, 1);
     });
+    cluster.terminate(2);
+    cluster.launch(3);
+    cluster.until("the replacement", |_| (routes.partitions(TOPIC)?[0].in_sync.len() == 2).then_some(()));
+    cluster.reconfigure(&[2], |layout| {
+        layout
+            .with("broker.session.timeout.ms", "2000")
+            .with("initial.broker.registration.timeout.ms", "4000")
+    });
+    cluster.launch(2);
+    assert_eq!(exit_code(&mut cluster, 2), Some(1));
+    let log = cluster.node(2).log_text();
+    assert!(cluster.node(2).data().join("retired").exists() && !log.contains("deleting log"), "{log}");
+}
+
+fn exit_code(cluster: &mut Cluster, id: i32) -> Option<i32> {
+    let status = until("the exit of the node", PATIENCE, || cluster.node_mut(id).ended());
+    cluster.kill9(id);
+    status.code()
 }

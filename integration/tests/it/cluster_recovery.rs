@@ -190,6 +190,23 @@ fn a_volume_that_is_mounted_again_does_not_revive_a_key() {
 }
 
 #[test]
+fn a_rolled_back_disk_does_not_revive_a_key() {
+    revives_no_key(|cluster, replicas| {
+        if replicas.contains(&3) {
+            remount(cluster, 3);
+        } else {
+            let data = cluster.node(3).data();
+            assert_eq!(
+                shell(&format!("cp -r {} {}", data.display(), data.with_extension("unmounted").display())),
+                ""
+            );
+            cluster.launch(3);
+            cluster.await_in_sync("t");
+        }
+    });
+}
+
+#[test]
 fn replicas_that_all_start_without_their_volumes_keep_their_records() {
     let cluster = &mut two_replicas("");
     fill(cluster, "t", 0, 0);
@@ -249,6 +266,44 @@ fn a_first_node_that_has_lost_its_secrets_too_refuses_clients() {
         cluster.node(1).log_text()[before..].contains("__klamm_node").then_some(())
     });
     assert!(!cluster.node(1).log_text()[before..].contains("refusing clients"));
+}
+
+#[test]
+fn a_majority_starts_beside_a_first_node_with_other_secrets() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let secrets = ["old", "new"].map(|name| format!("--secrets-dir={}", scratch.path().join(name).display()));
+    let cluster = &mut Cluster::prepare(Layout { voters: Voters::Founded, ..layout() });
+    let await_start = |cluster: &mut Cluster, id, count| {
+        cluster.until("a start", |cluster| {
+            (cluster.node(id).log_text().matches("klamm ready").count() == count).then_some(())
+        });
+    };
+    for id in 1..=3 {
+        cluster.node_mut(id).options = vec!["--user=a:b".to_owned(), secrets[0].clone()];
+        cluster.node_mut(id).join = (id > 1).then(|| cluster.node(1).address());
+        cluster.launch(id);
+        await_start(cluster, id, 1);
+    }
+    cluster.until("node 2 to know both other voters", |cluster| {
+        (fs::read_to_string(cluster.node(2).data().join("other-voters")).ok()?.lines().count() == 2)
+            .then_some(())
+    });
+    cluster.terminate_all();
+    cluster.wipe(1);
+    cluster.node_mut(1).options[1].clone_from(&secrets[1]);
+    cluster.launch(1);
+    await_start(cluster, 1, 2);
+    (2..=3).for_each(|id| cluster.launch(id));
+    (2..=3).for_each(|id| await_start(cluster, id, 2));
+}
+
+#[test]
+fn a_node_without_a_network_waits_and_names_the_missing_route() {
+    if integration::cluster::network::run_isolated() {
+        let timeout = "initial.broker.registration.timeout.ms=1";
+        let log = shell(&format!("klamm --ephemeral --listen :0 --join 10.77.0.1:9092 --override {timeout}"));
+        assert!(log.contains("waiting for a route") && log.contains("no route to 10.77.0.1"), "{log}");
+    }
 }
 
 #[test]

@@ -1,12 +1,17 @@
 //! Nodes whose addresses change, as those of containers do, and two nodes with the same id.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+use kafka_protocol::messages::update_raft_voter_request::{KRaftVersionFeature, Listener};
+
 use super::cluster::{Cluster, Running, eventually, settings};
 use crate::{Broker, StartError, Startup};
 use klamm_base::clock::Clock;
+use klamm_base::error::ErrorCode;
 use klamm_base::testing::PATIENCE;
+use klamm_client::{Address, Peer, PeerOptions};
 use klamm_config::BrokerConfig;
 use klamm_config::listener::ListenerKind;
+use klamm_protocol::messages::UpdateRaftVoterRequest;
 use klamm_quorum::RoleName;
 use klamm_server::node::cluster::discovery::{Questions, find};
 
@@ -93,4 +98,33 @@ async fn a_new_node_does_not_choose_the_id_of_a_broker_that_is_down() {
         assert!(chosen_id(&cluster.nodes[&1].broker).await > 3);
     }
     cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_unreachable_address_of_a_voter_is_not_stored() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = Startup::new(settings(1, 0, directory.path().to_owned(), &[], &[])).start().await.unwrap();
+    let metadata = &node.handles.metadata;
+    let address = Address { host: "127.0.0.1".into(), port: node.kafka_addr().port() };
+    let peer = Peer::new(address, PeerOptions::new("voter", Clock::system()));
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let port = socket.local_addr().unwrap().port();
+    let request = UpdateRaftVoterRequest::default()
+        .with_cluster_id(Some(metadata.cluster_id().to_string().into()))
+        .with_current_leader_epoch(metadata.active_epoch().unwrap())
+        .with_voter_id(1)
+        .with_voter_directory_id(metadata.directory_id())
+        .with_listeners(vec![
+            Listener::default().with_name("PLAINTEXT".into()).with_host("127.0.0.1".into()).with_port(port),
+        ])
+        .with_k_raft_version_feature(KRaftVersionFeature::default().with_max_supported_version(1));
+    let update = async || {
+        let code = peer.call(request.clone(), 0..=0, 60_000).await.unwrap().response.error_code;
+        (code, metadata.quorum().stored_voters().unwrap().endpoints(1)[0].port == port)
+    };
+    assert_eq!(update().await, (ErrorCode::RequestTimedOut.code(), false));
+    let _listening = socket.listen(1).unwrap();
+    assert_eq!(update().await, (0, true));
+    node.shutdown().await;
 }

@@ -78,7 +78,7 @@ fn check(context: &Context<'_>, registration: &Registration) -> Result<(), ApiEr
     }
     if let Some(broker) = image.brokers.get(&registration.broker_id)
         && broker.incarnation_id != registration.incarnation_id
-        && soft.heartbeats.has_session(broker, *now_ms)
+        && (soft.heartbeats.has_session(broker, *now_ms) || replaces_unfenced(context, broker, registration))
     {
         let text = format!(
             "another broker is registered with id {}; after a restart of the same broker, its old session expires soon",
@@ -105,6 +105,15 @@ fn check(context: &Context<'_>, registration: &Registration) -> Result<(), ApiEr
         return Err(ApiError::with(ErrorCode::UnsupportedVersion, text));
     }
     Ok(())
+}
+
+/// The lock of a directory proves that its former process has ended. With another directory nothing does: the broker may
+/// be about to reconnect, as after a change of the controller.
+fn replaces_unfenced(context: &Context<'_>, broker: &BrokerImage, registration: &Registration) -> bool {
+    let active = context.image.controllers.get(&context.settings.node_id);
+    let is_active_controller =
+        active.is_some_and(|active| active.incarnation_id == registration.incarnation_id);
+    !broker.fenced && broker.has_other_disk(&registration.log_dirs) && !is_active_controller
 }
 
 fn check_directories(context: &Context<'_>, registration: &Registration) -> Result<(), ApiError> {

@@ -134,6 +134,12 @@ impl BrokerImage {
         !self.fenced && !self.in_controlled_shutdown
     }
 
+    /// True if the broker has registered directories, and none of these.
+    #[doc(hidden)]
+    pub fn has_other_disk(&self, directories: &[Uuid]) -> bool {
+        !self.log_dirs.is_empty() && !self.log_dirs.iter().any(|directory| directories.contains(directory))
+    }
+
     /// Advertised address of a listener.
     pub fn endpoint(&self, listener: &str) -> Option<&Endpoint> {
         self.endpoints.iter().find(|endpoint| &*endpoint.listener == listener)

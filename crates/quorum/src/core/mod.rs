@@ -156,6 +156,8 @@ pub struct QuorumCore {
     installing: bool,
     /// Set until a node that has lost writes has caught up.
     catch_up: Option<CatchUp>,
+    /// True once this process has been a voter with a current log.
+    pub(crate) was_voter: bool,
     stopping: bool,
     reported: Option<Leadership>,
     wake_at_ms: Option<i64>,
@@ -216,6 +218,7 @@ impl QuorumCore {
             waiting: Vec::new(),
             installing: false,
             catch_up: None,
+            was_voter: false,
             stopping: false,
             reported: None,
             wake_at_ms: None,
@@ -305,7 +308,14 @@ impl QuorumCore {
     }
 
     fn wants_to_vote(&self) -> bool {
-        self.membership.can_change() && self.config.can_vote && self.config.auto_join
+        self.membership.can_change() && self.config.can_vote && self.config.auto_join && !self.is_replaced()
+    }
+
+    /// True if another directory has taken the place of this process among the voters.
+    pub(crate) fn is_replaced(&self) -> bool {
+        self.was_voter
+            && !self.is_voter()
+            && self.membership.voters().0.contains_key(&self.config.local.key.id)
     }
 
     /// True until the voter set that a joining node has asked for is committed.

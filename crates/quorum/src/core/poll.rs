@@ -14,6 +14,7 @@ impl QuorumCore {
     /// Does what is due in the present role, and computes the next deadline.
     pub(super) fn poll(&mut self) {
         self.expire_fetches();
+        self.was_voter |= self.startup_offset.is_some() && self.is_voter();
         if self.is_catching_up() && self.is_only_voter() {
             // The fetched records have removed all other voters.
             self.catch_up = None;

@@ -128,6 +128,19 @@ fn a_new_process_registers_after_the_session_of_the_former_one() {
 }
 
 #[test]
+fn another_directory_registers_only_once_the_broker_is_fenced() {
+    let mut model = Model::with_brokers(&[1, 2]);
+    let heartbeat = beat(&model, 2);
+    send(&mut model, &heartbeat);
+    model.run(|context| brokers::disconnected(context, 2, heartbeat.broker_epoch));
+    let other = Registration { log_dirs: vec![Uuid::from_u128(777)], ..registration(2, 2) };
+    let register = |model: &mut Model| model.run(|context| brokers::register(context, &other));
+    assert_eq!(register(&mut model).unwrap_err().code, ErrorCode::DuplicateBrokerRegistration);
+    fence(&mut model, 2);
+    assert!(register(&mut model).is_ok());
+}
+
+#[test]
 fn a_broker_without_connection_is_fenced_if_its_listener_is_closed() {
     let mut model = Model::with_brokers(&[1, 2]);
     with_topic(&mut model, &[2, 1], 1);

@@ -232,6 +232,23 @@ fn a_controller_with_a_new_disk_replaces_its_former_voter() {
 }
 
 #[test]
+fn a_replaced_voter_does_not_evict_its_successor() {
+    let (mut world, leader) = settled(3);
+    let replaced = other(&world, leader);
+    let mut paused = world.nodes.get_mut(&replaced).unwrap().core.take().unwrap();
+    paused.allow_join();
+    world.add(4, InitialVoters::Unknown);
+    let config = &mut world.nodes.get_mut(&4).unwrap().config;
+    (config.local.key.id, config.auto_join) = (replaced, true);
+    config.bootstrap = (1..=3).map(|id| ("h".to_owned(), id)).collect();
+    world.start(4);
+    assert!(world.run_until(30_000, |world| world.agrees() && world.core(4).is_voter()));
+    world.nodes.get_mut(&replaced).unwrap().core = Some(paused);
+    assert!(!world.run_until(30_000, |world| !world.core(4).is_voter()));
+    assert!(world.core(replaced).is_replaced());
+}
+
+#[test]
 fn a_fixed_voter_with_a_new_disk_does_not_elect_one_that_is_behind() {
     let fixed = InitialVoters::Fixed(Voters::fixed("C", (1..=3).map(|id| (id.into(), "h".to_owned(), id))));
     let mut world = World::with(&[1, 2, 3].map(|id| (id, fixed.clone())));

@@ -7,10 +7,15 @@ use crate::api::context::{Context, Disconnect};
 use crate::api::outcome::text;
 use crate::api::quorum;
 use klamm_base::error::ErrorCode;
+use klamm_client::transport::{Tcp, Transport as _};
+use klamm_client::{Address, PeerOptions};
 use klamm_protocol::messages::{UpdateRaftVoterRequest, UpdateRaftVoterResponse};
 use klamm_quorum::message::{Request, Response};
 use klamm_quorum::{ReplicaKey, VersionRange, Voter};
 use klamm_security::acl::Operation;
+
+/// Half of the default fetch timeout, as the voter does not fetch while it waits for the response.
+const PROBE_TIMEOUT_MS: i64 = 1_000;
 
 pub(in crate::api) async fn handle(
     context: &Context,
@@ -38,6 +43,7 @@ async fn update(
         endpoints: listeners.map(|one| quorum::endpoint(&one.name, &one.host, one.port)).collect(),
         kraft_versions: VersionRange { min: range.min_supported_version, max: range.max_supported_version },
     };
+    Box::pin(probe_new_address(context, &voter)).await?;
     let asked = Request::UpdateVoter(request.current_leader_epoch, voter);
     let Response::UpdateVoter(header) = quorum::ask(context, asked).await?.response else {
         return Err(ErrorCode::UnknownServerError);
@@ -49,4 +55,22 @@ async fn update(
         leader = leader.with_host(text(endpoint.host.clone())).with_port(endpoint.port.into());
     }
     Ok(UpdateRaftVoterResponse::default().with_error_code(quorum::code(&header)).with_current_leader(leader))
+}
+
+/// Refuses to replace a voter's address by one that accepts no connection. The voter repeats its request.
+async fn probe_new_address(context: &Context, voter: &Voter) -> Result<(), ErrorCode> {
+    let metadata = &context.broker.metadata;
+    let stored = metadata.quorum().stored_voters().unwrap_or_default();
+    let applies = metadata.leader() == Some(metadata.node_id()) && stored.contains(voter.key);
+    let new = voter.endpoints.first().filter(|new| applies && !stored.endpoints(voter.key.id).contains(new));
+    let Some(new) = new else { return Ok(()) };
+    let address = Address { host: new.host.as_str().into(), port: new.port };
+    let options = PeerOptions {
+        connect_timeout_ms: PROBE_TIMEOUT_MS,
+        ..PeerOptions::new("raft-client", context.broker.clock.clone())
+    };
+    Tcp.connect(&address, &options).await.map(drop).map_err(|error| {
+        klamm_base::warn!(voter = voter.key.id, %address, %error, "cannot reach the new address of a voter: check its --advertise");
+        ErrorCode::RequestTimedOut
+    })
 }

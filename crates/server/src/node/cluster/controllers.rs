@@ -7,6 +7,7 @@ use kafka_protocol::messages::ControllerRegistrationRequest;
 use kafka_protocol::messages::controller_registration_request::{Feature, Listener};
 use kafka_protocol::protocol::StrBytes;
 
+use super::retirement;
 use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_client::ControllerChannel;
 use klamm_metadata::image::Endpoint;
@@ -28,6 +29,14 @@ pub(crate) async fn keep_registered(metadata: Arc<Metadata>, channel: Arc<Contro
                 && known.is_none_or(|known| known.incarnation_id != metadata.incarnation_id())
         };
         metadata.wait_until(&clock, i64::MAX, missing).await;
+        // Two processes with one id would overwrite each other's registration forever.
+        let is_broker = metadata.broker_config().roles().broker;
+        if metadata.quorum().is_replaced()
+            || is_broker && retirement::other_owner(&metadata, &metadata.image()).is_some()
+        {
+            clock.sleep_for(RETRY_MS).await;
+            continue;
+        }
         let answer = channel.call(registration(&metadata), 0..=0, TIMEOUT_MS).await;
         match answer.map(|answer| (answer.error_code, answer.error_message)) {
             Ok((0, _)) => {}

@@ -1,7 +1,6 @@
 //! Asks the nodes of a cluster for what a node needs to join it: the cluster id, the controllers, and a free node id.
 
 use std::collections::BTreeSet;
-use std::net::UdpSocket;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -13,7 +12,7 @@ use crate::node::StartError;
 use crate::node::security::outbound;
 use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_base::error::ErrorCode;
-use klamm_base::process::network::local_addresses;
+use klamm_base::types::NodeId;
 use klamm_client::admin::nodes::quorum_request;
 use klamm_client::security::PeerSecurity;
 use klamm_client::{Address, ClientError, Peer, PeerOptions};
@@ -21,6 +20,7 @@ use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
 use klamm_config::key::ConfigError;
 use klamm_protocol::messages::ApiVersionsRequest;
+use klamm_quorum::other_voters::OtherVoter;
 use klamm_security::acl::{CLUSTER, PatternType, ResourceType};
 use klamm_security::principal::NODE_USER;
 
@@ -38,8 +38,8 @@ const REFUSED_MS: i64 = 2_000;
 const CHECK_TIMEOUT_MS: i64 = 500;
 const FIRST_NODE: &str =
     "If no cluster exists yet, start one node without --join, or format it with --standalone";
-const SAME_SECURITY: &str = "All nodes need the same security settings. With --tls, --user or --allow, give this \
-                             node the options of the first node, and a copy of its secrets directory (--secrets-dir)";
+const SAME_SECURITY: &str = "All nodes need the same security settings. With --tls, --user or --allow, give a new or \
+                             reinstalled node the options of a node that has the data, and a copy of its secrets directory (--secrets-dir)";
 /// `DescribeClusterRequest.EndpointType`: the request may go to a broker or to a controller, and each accepts only
 /// its own type.
 const ENDPOINT_TYPES: [i8; 2] = [1, CONTROLLERS];
@@ -48,7 +48,7 @@ const CONTROLLERS: i8 = 2;
 /// Description of a cluster by one of its nodes.
 pub struct Cluster {
     pub id: String,
-    pub controllers: Vec<(String, u16)>,
+    pub controllers: Vec<(NodeId, (String, u16))>,
     node_ids: BTreeSet<i32>,
     /// `None` if this node has an id.
     ticket: Option<Ticket>,
@@ -125,12 +125,17 @@ fn securities(config: &BrokerConfig) -> Result<Vec<Arc<PeerSecurity>>, ConfigErr
 }
 
 /// Fails if all other known controllers run and refuse this node's secret. It would wait for a quorum forever.
+/// The stored voters outrank the bootstrap servers, where another cluster may run by now.
 pub async fn check_node_secret(
     config: &BrokerConfig,
     controllers: &Controllers,
+    stored: &[OtherVoter],
     clock: &Clock,
 ) -> Result<(), StartError> {
     let servers = match controllers {
+        Controllers::Bootstrap(_) if has_node_secret(config) && !stored.is_empty() => {
+            stored.iter().map(|voter| voter.address.clone()).collect()
+        }
         Controllers::Bootstrap(servers) if has_node_secret(config) => servers.clone(),
         Controllers::Fixed(voters) if has_node_secret(config) => {
             let others = voters.iter().filter(|voter| voter.id != config.node_id);
@@ -166,7 +171,7 @@ pub async fn check_node_secret(
 }
 
 /// Asks each server once. Returns the first that answers, with its cluster id.
-pub(crate) async fn cluster_id(
+pub async fn cluster_id(
     servers: &[(String, u16)],
     config: &BrokerConfig,
     clock: &Clock,
@@ -348,13 +353,14 @@ async fn ask(peer: &Peer) -> Result<Cluster, Problem> {
         let controllers = cluster
             .brokers
             .iter()
-            .filter_map(|node| Some((node.host.to_string(), node.port.try_into().ok()?)));
+            .filter_map(|node| Some((node.broker_id.0, (node.host.to_string(), node.port.try_into().ok()?))));
         return Ok(Cluster { id, controllers: controllers.collect(), node_ids, ticket: None });
     }
     let described = described.ok_or_else(|| format!("{} knows no active controller", peer.address()))?;
     let replicas = described.current_voters.iter().chain(&described.observers);
     node_ids.extend(replicas.map(|replica| replica.replica_id.0));
-    let endpoint = |node: &Node| node.listeners.first().map(|one| (one.host.to_string(), one.port));
+    let endpoint =
+        |node: &Node| node.listeners.first().map(|one| (node.node_id.0, (one.host.to_string(), one.port)));
     let controllers: Vec<_> = answer.nodes.iter().filter_map(endpoint).collect();
     if controllers.is_empty() {
         return Err(format!("{} reported no controllers", peer.address()).into());
@@ -376,40 +382,6 @@ async fn ticket(peer: &Peer) -> Result<Ticket, String> {
     }
 }
 
-/// Address by which other machines reach this one: the source address of the route to the controllers, or else of
-/// the default route, or else any that is not loopback. Nothing is sent.
-pub fn own_host(controllers: &Controllers, node_id: i32) -> Option<String> {
-    // Reserved address (RFC 5737): only its route is looked up.
-    let internet = ("192.0.2.1".to_owned(), 9);
-    let towards = match controllers {
-        Controllers::ThisNode => None,
-        Controllers::Fixed(voters) => {
-            let other = voters.iter().find(|voter| voter.id != node_id);
-            other.map(|voter| (voter.host.clone(), voter.port))
-        }
-        Controllers::Formatted(controllers) => {
-            let other = controllers.iter().map(|one| &one.address).find(|one| one.id != node_id);
-            other.map(|one| (one.host.clone(), one.port))
-        }
-        Controllers::Bootstrap(servers) => servers.first().cloned(),
-    };
-    let way = |(host, port): (String, u16)| {
-        let any = if host.contains(':') { "[::]:0" } else { "0.0.0.0:0" };
-        let socket = UdpSocket::bind(any).ok()?;
-        socket.connect((host, port)).ok()?;
-        Some(socket.local_addr().ok()?.ip().to_canonical().to_string())
-    };
-    let host = towards.and_then(way).or_else(|| way(internet)).or_else(|| {
-        // Networks without a default route have no other way to find it.
-        let mut local = local_addresses().into_iter().filter(|address| !address.is_loopback());
-        local.next().map(|address| address.to_string())
-    });
-    if host.is_none() {
-        klamm_base::warn!("cannot find the address of this machine, other nodes need --advertise HOST:PORT");
-    }
-    host
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -428,11 +400,5 @@ mod tests {
         assert_eq!(cluster(Ticket::Drawn(4), &[1, 2, 4]).free_id(), Some(5));
         assert_eq!(cluster(Ticket::Allocated(0), &[1, 2]).free_id(), Some(10));
         assert_eq!(cluster(Ticket::Allocated(7), &[]).free_id(), Some(1));
-    }
-
-    #[test]
-    fn own_host_is_the_source_address_of_the_route_to_the_cluster() {
-        let near = Controllers::Bootstrap(vec![("127.0.0.1".to_owned(), 9)]);
-        assert_eq!(own_host(&near, 1).as_deref(), Some("127.0.0.1"));
     }
 }

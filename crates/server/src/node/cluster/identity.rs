@@ -6,10 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use parking_lot::Mutex;
+use tokio::sync::SetOnce;
 
 use super::discovery;
 use crate::node::BrokerHandles;
 use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::error::StorageError;
 
 /// Time for which a call of the other cluster counts. Its leader repeats it every second or so.
 const CALLED_MS: i64 = 10_000;
@@ -24,6 +26,8 @@ pub(crate) struct Identity {
     conflict: Mutex<String>,
     /// End of the time in which this node counts as new.
     new_until_ms: AtomicI64,
+    /// Set once the data directory has [retired](super::retirement).
+    pub(super) retired: Arc<SetOnce<StorageError>>,
 }
 
 impl Default for Identity {
@@ -31,6 +35,7 @@ impl Default for Identity {
         Self {
             until_ms: AtomicI64::new(NEVER.get()),
             conflict: Mutex::default(),
+            retired: Arc::default(),
             new_until_ms: AtomicI64::new(NEVER.get()),
         }
     }
@@ -126,6 +131,9 @@ impl BrokerHandles {
 
     /// Why clients are refused, with the fix. They expect the other cluster, and find it at their next bootstrap server.
     pub(crate) fn identity_conflict(&self) -> Option<String> {
+        if let Some(reason) = self.identity.retired.get() {
+            return Some(reason.to_string());
+        }
         let until_ms = MonotonicMs::new(self.identity.until_ms.load(Ordering::Acquire));
         (until_ms != NEVER && self.clock.monotonic_ms() < until_ms)
             .then(|| self.identity.conflict.lock().clone())

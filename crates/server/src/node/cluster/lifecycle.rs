@@ -5,11 +5,13 @@ use std::sync::{Arc, Weak};
 
 use tokio_util::task::TaskTracker;
 
+use super::retirement;
 use crate::node::BrokerHandles;
-use crate::node::StartError;
+use crate::node::{StartError, disk_watch};
 use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::types::NodeId;
 use klamm_client::ControllerChannel;
+use klamm_metadata::command::Registration;
 use klamm_metadata::controller::brokers::CORDONS;
 use klamm_metadata::image::Delta;
 use klamm_metadata::{Image, ImageListener, Metadata, OwnEpoch};
@@ -63,8 +65,15 @@ pub fn start(
     tasks.spawn(Arc::clone(&handles.replicas).run_directories(Arc::clone(&handles.controller)));
     let (stopping, fencing) = (handles.stopping.clone(), fence_while_store_fails(handles, &lifecycle));
     tasks.spawn(async move { stopping.run_until_cancelled(fencing).await });
+    tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(disk_watch::run(Arc::clone(handles))));
     handles.metadata.listen(Arc::new(DirectoryRegistration {
         node_id: handles.node_id,
+        lifecycle: Arc::downgrade(&lifecycle),
+    }));
+    let retiring = retirement::retire_when_replaced(Arc::clone(handles), Arc::clone(&lifecycle));
+    tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(retiring));
+    handles.metadata.listen(Arc::new(FreeId {
+        own: handles.metadata.registration().clone(),
         lifecycle: Arc::downgrade(&lifecycle),
     }));
     let cordon = Arc::new(Cordon {
@@ -74,6 +83,24 @@ pub fn start(
     handles.metadata.listen(Arc::clone(&cordon) as Arc<dyn ImageListener>);
     cordon.update(&handles.metadata.image());
     lifecycle
+}
+
+/// Tells the lifecycle whether it may register again: the broker was unregistered, or a delayed request from this directory
+/// and address has taken the id.
+struct FreeId {
+    own: Registration,
+    lifecycle: Weak<BrokerLifecycle>,
+}
+
+impl ImageListener for FreeId {
+    fn on_image(&self, _: &Image, new: &Arc<Image>, _: &Delta) {
+        let (own, Some(lifecycle)) = (&self.own, self.lifecycle.upgrade()) else { return };
+        lifecycle.set_id_free(new.brokers.get(&own.broker_id).is_none_or(|registered| {
+            registered.epoch > lifecycle.broker_epoch()
+                && registered.endpoints == own.endpoints
+                && !registered.has_other_disk(&own.log_dirs)
+        }));
+    }
 }
 
 /// Reports `cordoned.log.dirs` to the controller whenever the broker's registration differs from it (KIP-1066).
@@ -129,14 +156,18 @@ fn fence_while_store_fails(
     handles: &BrokerHandles,
     lifecycle: &Arc<BrokerLifecycle>,
 ) -> impl Future<Output = ()> + Send + use<> {
+    let mut is_hung = handles.is_hung.subscribe();
     let (mut health, metadata) = (handles.logs.store().health(), Arc::clone(&handles.metadata));
     let lifecycle = Arc::clone(lifecycle);
     async move {
         loop {
-            let can_write = !health.borrow_and_update().has_failed();
+            let hangs = *is_hung.borrow_and_update();
+            let can_write = !health.borrow_and_update().has_failed() && !hangs;
             lifecycle.set_can_write(can_write || !has_others(&metadata.image(), metadata.node_id()));
-            if health.changed().await.is_err() {
-                return;
+            tokio::select! {
+                Ok(()) = health.changed() => {}
+                Ok(()) = is_hung.changed() => {}
+                else => return,
             }
         }
     }
@@ -148,7 +179,8 @@ fn fence_while_store_fails(
 /// The controller rejected the registration, or did not accept it in time.
 pub async fn unfenced(handles: &BrokerHandles, lifecycle: &BrokerLifecycle) -> Result<(), StartError> {
     if lifecycle.wait_for_state(BrokerState::Recovery).await == BrokerState::ShuttingDown {
-        return Err(not_taken_in(lifecycle));
+        let retired = retirement::retire_if_refused(handles, lifecycle).await;
+        return Err(retired.map_or_else(|| not_taken_in(lifecycle), StartError::from));
     }
     // Broker listeners open now, so the stored TLS keys have to be applied.
     handles.reload_certificates().await;

@@ -9,5 +9,7 @@ pub(crate) mod forwarding;
 pub(crate) mod identity;
 pub(crate) mod leaderless;
 pub mod lifecycle;
+pub mod own_address;
 pub(crate) mod peers;
+pub mod retirement;
 pub(crate) mod streams_topics;

@@ -98,6 +98,8 @@ impl Run {
         if broker.lifecycle.state() == BrokerState::Recovery {
             broker.lifecycle.set_ready_to_unfence(now_ms);
         }
+        // A broker has one process at a time here, so only a delayed request takes its id.
+        broker.lifecycle.set_id_free(true);
         let (asked, what) = match broker.lifecycle.next(now_ms, offset) {
             None => return,
             Some(Communication::Register) => {

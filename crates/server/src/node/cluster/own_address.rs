@@ -1,0 +1,183 @@
+//! Finds the address by which other nodes reach a listener that is bound to all interfaces and advertises none.
+
+use std::net::{IpAddr, UdpSocket};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use tokio_util::sync::CancellationToken;
+
+use crate::node::StartError;
+use klamm_base::process::network::local_addresses;
+use klamm_base::types::NodeId;
+use klamm_config::BrokerConfig;
+use klamm_config::cluster::Controllers;
+use klamm_config::listener::Listener;
+use klamm_quorum::other_voters::{self, OtherVoter};
+
+/// Reserved address (RFC 5737) that stands for the default route.
+const INTERNET: &str = "192.0.2.1";
+const POLL: Duration = Duration::from_millis(250);
+
+pub fn is_loopback(host: &str) -> bool {
+    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+}
+
+/// True if the configuration does not say at which host the listener is reached.
+pub fn lacks_host(listener: &Listener) -> bool {
+    let is_any =
+        listener.host.is_empty() || listener.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
+    listener.advertised.is_none() && is_any
+}
+
+/// Hosts of the other controllers.
+pub struct Others {
+    /// From the configuration. Bootstrap servers may include this node.
+    configured: Vec<String>,
+    /// Stored voters on other machines.
+    remote: Vec<String>,
+}
+
+impl Others {
+    pub fn new(controllers: &Controllers, stored: &[OtherVoter], node_id: NodeId) -> Self {
+        let configured = match controllers {
+            Controllers::ThisNode => Vec::new(),
+            Controllers::Fixed(voters) => {
+                voters.iter().filter(|one| one.id != node_id).map(|one| one.host.clone()).collect()
+            }
+            Controllers::Formatted(controllers) => {
+                let others = controllers.iter().map(|one| &one.address).filter(|one| one.id != node_id);
+                others.map(|one| one.host.clone()).collect()
+            }
+            Controllers::Bootstrap(servers) => servers.iter().map(|(host, _)| host.clone()).collect(),
+        };
+        let remote = stored.iter().filter(|voter| !voter.is_local && !is_loopback(&voter.address.0));
+        Self { configured, remote: remote.map(|voter| voter.address.0.clone()).collect() }
+    }
+
+    /// Address by which they reach this machine. Without a route, that is any address other than loopback.
+    pub fn own_host(&self) -> Option<String> {
+        let host = self.routed(source_towards).or_else(any_address);
+        if host.is_none() {
+            klamm_base::warn!(
+                "cannot find the address of this machine, other nodes need --advertise HOST:PORT"
+            );
+        }
+        host.map(|address| address.to_string())
+    }
+
+    /// Source address of the route to a configured controller, of the default route, or of that to a stored voter. It is
+    /// loopback only if no controller is on another machine: Debian resolves a machine's own name to 127.0.1.1.
+    fn routed(&self, source: impl Fn(&str) -> Option<IpAddr>) -> Option<IpAddr> {
+        let configured = || self.configured.iter().map(String::as_str);
+        let loopback_if = |is_local: &dyn Fn(&str) -> bool| {
+            configured()
+                .next()
+                .filter(|_| self.remote.is_empty() && configured().all(is_local))
+                .and_then(&source)
+        };
+        let hosts = configured().chain([INTERNET]).chain(self.remote.iter().map(String::as_str));
+        loopback_if(&is_loopback)
+            .or_else(|| hosts.filter_map(&source).find(|address| !address.is_loopback()))
+            .or_else(|| loopback_if(&|host| source(host).is_some()))
+    }
+
+    /// The default route is tried first, as that needs no name lookup.
+    fn have_route(&self) -> bool {
+        self.configured.is_empty() && self.remote.is_empty()
+            || source_towards(INTERNET).is_some()
+            || self.routed(source_towards).is_some()
+    }
+}
+
+/// Looks up a route. Nothing is sent to the host.
+fn source_towards(host: &str) -> Option<IpAddr> {
+    let socket = UdpSocket::bind(if host.contains(':') { "[::]:0" } else { "0.0.0.0:0" }).ok()?;
+    socket.connect((host, 9)).ok()?;
+    Some(socket.local_addr().ok()?.ip().to_canonical())
+}
+
+fn any_address() -> Option<IpAddr> {
+    local_addresses().into_iter().find(|address| !address.is_loopback()).map(IpAddr::V4)
+}
+
+/// A node of a cluster that has to find its own address, and has started before its network.
+pub struct MissingRoute {
+    others: Others,
+    timeout: Duration,
+}
+
+impl MissingRoute {
+    pub fn find(
+        config: &BrokerConfig,
+        listeners: &[Listener],
+        controllers: &Controllers,
+        directory: Option<&Path>,
+    ) -> Option<Self> {
+        listeners.iter().find(|listener| lacks_host(listener))?;
+        let others =
+            Others::new(controllers, &directory.map(other_voters::read).unwrap_or_default(), config.node_id);
+        let timeout =
+            Duration::from_millis(config.initial_broker_registration_timeout_ms.unsigned_abs().into());
+        (!others.have_route()).then_some(Self { others, timeout })
+    }
+
+    /// Blocks until there is a route, or the startup is cancelled. After the timeout any address will do, as all nodes may
+    /// have moved to another network.
+    ///
+    /// # Errors
+    /// The machine has no address by then.
+    pub fn wait(&self, cancel: &CancellationToken) -> Result<(), StartError> {
+        let (began, hosts) =
+            (Instant::now(), [&self.others.configured[..], &self.others.remote].concat().join(", "));
+        klamm_base::warn!(hosts, "waiting for a route to the other nodes");
+        while !cancel.is_cancelled() && !self.others.have_route() {
+            if began.elapsed() >= self.timeout {
+                let problem = format!(
+                    "this machine has no route to {hosts}: check its network, or set --advertise HOST:PORT"
+                );
+                let Some(address) = any_address() else { return Err(StartError::Join(problem)) };
+                klamm_base::warn!(advertised = %address, "{problem}");
+                break;
+            }
+            std::thread::sleep(POLL);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn loopback_is_advertised_only_if_no_controller_is_on_another_machine() {
+        let [local, lan, default] =
+            ["127.0.0.1", "10.0.0.1", "10.1.0.1"].map(|text| text.parse::<IpAddr>().ok());
+        for (configured, remote, default_route, expected) in [
+            ("localhost", "", default, local),
+            ("own", "", None, local),
+            ("own", "", default, default),
+            ("own second", "", default, lan),
+            ("localhost", "second", None, lan),
+            ("", "second", None, lan),
+            ("own unrouted", "", None, None),
+            ("own", "unrouted", None, None),
+        ] {
+            let hosts = |text: &str| text.split_whitespace().map(str::to_owned).collect();
+            let found =
+                Others { configured: hosts(configured), remote: hosts(remote) }.routed(|host| match host {
+                    "localhost" | "own" => local,
+                    "second" => lan,
+                    INTERNET => default_route,
+                    _ => None,
+                });
+            assert_eq!(found, expected, "{configured}; {remote}");
+        }
+    }
+
+    #[test]
+    fn own_host_is_the_source_address_of_the_route_to_the_cluster() {
+        let near = Controllers::Bootstrap(vec![("127.0.0.1".to_owned(), 9)]);
+        assert_eq!(Others::new(&near, &[], 1).own_host().as_deref(), Some("127.0.0.1"));
+    }
+}

@@ -1,0 +1,107 @@
+//! Retires a data directory whose node id belongs to another one. It keeps its data, and starts no node any more.
+//!
+//! That takes the proof that both directories are in use at the same time. A registration of another directory alone is
+//! none: the node may have started once without its volume, which then has to take the id back.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::node::BrokerHandles;
+use klamm_base::error::StorageError;
+use klamm_base::error::explain::unusable;
+use klamm_base::process::private;
+use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, kafka_id};
+use klamm_config::listener::host_port;
+use klamm_metadata::image::BrokerImage;
+use klamm_metadata::{Image, Metadata};
+use klamm_replication::registration::BrokerLifecycle;
+
+/// Contains the cause of the retirement.
+const FILE: &str = "retired";
+
+/// # Errors
+/// The directory has retired.
+pub fn check(directory: &Path) -> Result<(), StorageError> {
+    let path = directory.join(FILE);
+    match fs::read_to_string(&path) {
+        Ok(cause) => Err(refusal(directory, cause.trim())),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(unusable(&path, &error)),
+    }
+}
+
+fn refusal(directory: &Path, cause: &str) -> StorageError {
+    let problem = format!(
+        "has retired, and keeps its data: {cause}. Disable this node. To use this directory instead, stop the other \
+         node, and delete {}",
+        directory.join(FILE).display()
+    );
+    StorageError::Mismatch { directory: directory.to_owned(), problem }
+}
+
+/// Waits until the directory has retired. The future does not keep the broker alive.
+pub fn retired(handles: &BrokerHandles) -> impl Future<Output = StorageError> + Send + use<> {
+    let retired = Arc::clone(&handles.identity.retired);
+    async move { retired.wait().await.clone() }
+}
+
+/// Registration of this node's id with another directory.
+pub(super) fn other_owner(metadata: &Metadata, image: &Image) -> Option<Arc<BrokerImage>> {
+    image
+        .brokers
+        .get(&metadata.node_id())
+        .filter(|one| one.has_other_disk(&[metadata.directory_id()]))
+        .cloned()
+}
+
+/// Retires the directory if another one registers after this process.
+pub(super) async fn retire_when_replaced(handles: Arc<BrokerHandles>, lifecycle: Arc<BrokerLifecycle>) {
+    let metadata = &handles.metadata;
+    let successor = |image: &Image| {
+        other_owner(metadata, image).filter(|other| (0..other.epoch).contains(&lifecycle.broker_epoch()))
+    };
+    metadata.wait_until(&handles.clock, i64::MAX, |image| successor(image).is_some()).await;
+    if let Some(successor) = successor(&metadata.image()) {
+        retire(&handles, &successor).await;
+    }
+}
+
+/// After the timeout of the registration, retires the directory if another one has kept the id for longer than a stopped
+/// broker can. A directory without records is a replacement that came too early.
+pub(super) async fn retire_if_refused(
+    handles: &BrokerHandles,
+    lifecycle: &BrokerLifecycle,
+) -> Option<StorageError> {
+    let (metadata, config) = (&handles.metadata, handles.metadata.broker_config());
+    let is_alive = lifecycle.is_duplicate()
+        && config.initial_broker_registration_timeout_ms / 2 >= config.broker_session_timeout_ms;
+    let has_records = handles
+        .logs
+        .all()
+        .iter()
+        .any(|log| log.topic_id() != CLUSTER_METADATA_TOPIC_ID && log.offsets().log_end > 0);
+    let successor = other_owner(metadata, &metadata.image()).filter(|_| is_alive && has_records)?;
+    Some(retire(handles, &successor).await)
+}
+
+async fn retire(handles: &BrokerHandles, successor: &BrokerImage) -> StorageError {
+    let address = successor.endpoints.first().map(|at| host_port(&at.host, at.port)).unwrap_or_default();
+    let ids: Vec<_> = successor.log_dirs.iter().copied().map(kafka_id).collect();
+    let cause = format!(
+        "node {} was replaced by the directory {} at {}",
+        successor.id,
+        ids.join(", "),
+        address.escape_debug()
+    );
+    let directory = handles.logs.store().directory();
+    let (path, reason) = (directory.join(FILE), refusal(directory, &cause));
+    let write = move || private::replace_file(&path, format!("{cause}\n").as_bytes());
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
+        klamm_base::error!(%error, "cannot mark the data directory as retired");
+    }
+    // Only the first reason counts.
+    let _ = handles.identity.retired.set(reason.clone());
+    reason
+}
