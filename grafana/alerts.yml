@@ -2,25 +2,67 @@ groups:
   - name: klamm
     rules:
       - alert: KlammDown
-        expr: up{job="klamm"} == 0
+        # Under any job name, a target is klamm if it has had a metric that only klamm has. A pod may have another address
+        # since. The alert's own series keeps it firing after that day.
+        expr: |
+          up{job="klamm", optional=""} == 0
+            or (up == 0 and on (job, instance) last_over_time(kafka_log_store_live_bytes[1d]))
+            or (up{pod!=""} == 0 and on (job, namespace, pod) last_over_time(kafka_log_store_live_bytes[1d]))
+            or (up == 0 and on (job, instance) ALERTS{alertname="KlammDown"})
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped"
+      - alert: KlammTargetsGone
+        # A pod that cannot be scheduled is no target, and so is never down.
+        expr: group by (job, namespace) (last_over_time(kafka_log_store_live_bytes[1d])) unless on (job, namespace) up
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "the job {{ $labels.job }} has no node left to scrape"
+      - alert: KlammNodeProblem
+        # Every kind that has no alert of its own. The severity is that of the series.
+        expr: |
+          klamm_problems{
+            kind!~"offline_partitions|node_down|under_replicated|under_min_isr|failed_followers",
+            kind!~"store_failure|lost_synced_writes|write_stall|truncated_records|stray_logs",
+            kind!~"certificate_expiring|certificate_expired|acl_dry_run|tiered_storage_failure",
+            kind!~"single_point_of_failure|few_voters|few_internal_replicas"
+          } > 0
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} reports the problem {{ $labels.kind }}: klamm doctor has the cause and the fix"
+      - alert: KlammSinglePointOfFailure
+        expr: max by (job, namespace, kind) (klamm_problems{kind=~"single_point_of_failure|few_voters|few_internal_replicas"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "losing one node could lose records or stop writes ({{ $labels.kind }}): klamm doctor has the details"
+      - alert: KlammDiskFillsUp
+        expr: klamm_disk_free_bytes / klamm_disk_size_bytes < 0.2 and predict_linear(klamm_disk_free_bytes[1h], 6 * 3600) < 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "the disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free, and will be full within six hours"
       - alert: KafkaActiveController
-        expr: sum by (job) (kafka_controller_kafkacontroller_activecontrollercount) != 1
+        # Nodes that are only brokers may have a job of their own.
+        expr: |
+          sum by (job, namespace) (
+            kafka_controller_kafkacontroller_activecontrollercount
+              unless on (job, instance) kafka_server_raftmetrics_current_state{current_state="observer"}
+          ) != 1
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} active controllers instead of one"
       - alert: KafkaOfflinePartitions
-        expr: max by (job) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
+        expr: max by (job, namespace) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} partitions have no leader"
       - alert: KlammPartitionWithoutLeader
-        expr: max by (job, topic, partition) (kafka_topic_partition_leader) < 0
+        expr: max by (job, namespace, topic, partition) (kafka_topic_partition_leader) < 0
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -41,7 +83,7 @@ groups:
         annotations:
           summary: "{{ $value }} partitions on {{ $labels.instance }} are below min.insync.replicas and refuse acks=all"
       - alert: KafkaFencedBroker
-        expr: max by (job) (kafka_controller_kafkacontroller_fencedbrokercount) > 0
+        expr: max by (job, namespace) (kafka_controller_kafkacontroller_fencedbrokercount) > 0
         for: 2m
         labels: { severity: warning }
         annotations:
@@ -87,7 +129,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write, read, list or delete in tiered storage: its log has the error"
       - alert: KlammTieredCopyIsBehind
-        expr: max by (job, topic) (klamm_remote_uncopied_age_seconds) > 3600
+        expr: max by (job, namespace, topic) (klamm_remote_uncopied_age_seconds) > 3600
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -113,12 +155,22 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not save the snapshot that klamm restore --remote needs"
       - alert: KlammBackupIsOld
-        expr: time() - max by (job) (klamm_backup_timestamp_seconds) > 26 * 3600
+        expr: time() - max by (job, namespace) (klamm_backup_timestamp_seconds) > 26 * 3600
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "the newest complete backup is {{ $value | humanizeDuration }} old"
           description: Check the job that runs klamm backup. The threshold suits a daily one; lower it for a more frequent one.
+      - alert: KlammNoBackup
+        # A single broker may be for development: remove the second line if it is not.
+        expr: |
+          time() - min by (job, namespace) (process_start_time_seconds and on (job, instance) kafka_log_store_live_bytes) > 26 * 3600
+            and on (job, namespace) kafka_brokers > 1
+            unless on (job, namespace) klamm_backup_timestamp_seconds
+        for: 5m
+        labels: { severity: info }
+        annotations:
+          summary: "no backup of the cluster has ever completed"
       - alert: KafkaOfflineLogDirectory
         expr: kafka_log_logmanager_offlinelogdirectorycount > 0
         labels: { severity: critical }
@@ -156,7 +208,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not reclaimed {{ $value | humanize1024 }}B of deleted data"
       - alert: KafkaConsumerGroupLag
-        expr: sum by (consumergroup, topic) (kafka_consumergroup_lag) > 10000
+        expr: sum by (job, namespace, consumergroup, topic) (kafka_consumergroup_lag) > 10000
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -17,3 +17,20 @@ scrape_configs:
           strimzi_io_name: klamm-kafka
           kubernetes_pod_name: klamm-0
           container: kafka
+      # The other nodes of `klamm cluster`. With `optional`, KlammDown fires only for a target that has been up.
+      - targets: ["127.0.0.1:9405"]
+        labels:
+          namespace: default
+          strimzi_io_cluster: klamm
+          strimzi_io_name: klamm-kafka
+          kubernetes_pod_name: klamm-1
+          container: kafka
+          optional: "true"
+      - targets: ["127.0.0.1:9406"]
+        labels:
+          namespace: default
+          strimzi_io_cluster: klamm
+          strimzi_io_name: klamm-kafka
+          kubernetes_pod_name: klamm-2
+          container: kafka
+          optional: "true"

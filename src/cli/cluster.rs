@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
+use std::net::{TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
@@ -41,6 +42,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 /// Address of the nodes, and the host name on which they listen: every loopback address.
 const HOST: &str = "127.0.0.1";
 const HOST_NAME: &str = "localhost";
+/// HTTP port that a node takes by default.
+const ADMIN_PORT: u16 = 9404;
 /// Timeout for creating topics, in milliseconds.
 const CREATE_TOPICS_TIMEOUT_MS: i32 = 30_000;
 
@@ -160,7 +163,7 @@ fn ports(cluster: &ClusterOptions) -> io::Result<Vec<u16>> {
         return Ok((0..cluster.nodes).map(|index| cluster.port.saturating_add(index)).collect());
     }
     // All sockets stay open until the end, so that the ports differ.
-    let held = (0..cluster.nodes).map(|_| std::net::TcpListener::bind((HOST, 0)));
+    let held = (0..cluster.nodes).map(|_| TcpListener::bind((HOST, 0)));
     let held = held.collect::<io::Result<Vec<_>>>()?;
     held.iter().map(|socket| Ok(socket.local_addr()?.port())).collect()
 }
@@ -168,7 +171,7 @@ fn ports(cluster: &ClusterOptions) -> io::Result<Vec<u16>> {
 /// Fails if a port is taken. Otherwise some nodes would create directories, and join whatever listens there.
 fn check_ports(ports: &[u16]) -> Result<(), ConfigError> {
     ports.iter().try_for_each(|port| {
-        std::net::TcpListener::bind((HOST, *port)).map(drop).map_err(|error| {
+        TcpListener::bind((HOST, *port)).map(drop).map_err(|error| {
             ConfigError(format!("cannot listen on {HOST}:{port}: {error}. Stop what uses it, or set --port"))
         })
     })
@@ -208,11 +211,51 @@ fn add_registries(
     environment: &Environment,
 ) -> Result<(), ConfigError> {
     let Some((host, first)) = options.schema_registry(environment)? else { return Ok(()) };
+    add_ports(node_commands, "--schema-registry", &host, first);
+    Ok(())
+}
+
+/// Gives each node the next HTTP port from `--admin-listen` on, or any free one.
+fn add_admin_ports(node_commands: &mut [NodeCommand], address: &str) -> Result<(), ConfigError> {
+    let (host, first) =
+        parse_host_port(address).map_err(|error| ConfigError(format!("--admin-listen: {error}")))?;
+    add_ports(node_commands, "--admin-listen", &host, first);
+    Ok(())
+}
+
+/// Gives the nodes after the first one the HTTP ports that follow its default. A taken port must not stop a cluster that
+/// has not asked for it. Returns UDP sockets with the same numbers, which keep a cluster that starts at the same moment from
+/// choosing the ports before the nodes have bound them.
+fn add_default_admin_ports(
+    node_commands: &mut [NodeCommand],
+    first: u16,
+    kafka_ports: &[u16],
+) -> Vec<UdpSocket> {
+    let mut claims = Vec::new();
+    for plan in node_commands.iter_mut().skip(1) {
+        let (id, port) = (plan.id, first + (plan.id - 1));
+        let is_taken = |host| {
+            TcpListener::bind((host, port)).is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
+        };
+        let claim = UdpSocket::bind((HOST, port)).ok();
+        let claim = claim.filter(|_| !kafka_ports.contains(&port) && !is_taken(HOST) && !is_taken("::1"));
+        if claim.is_none() {
+            klamm_base::warn!(
+                "port {port} is in use, so node {id} serves HTTP on a free port: set --admin-listen for stable ones"
+            );
+        }
+        plan.arguments
+            .push(format!("--admin-listen={}", host_port(HOST_NAME, claim.as_ref().map_or(0, |_| port))));
+        claims.extend(claim);
+    }
+    claims
+}
+
+fn add_ports(node_commands: &mut [NodeCommand], option: &str, host: &str, first: u16) {
     for plan in node_commands {
         let port = if first == 0 { 0 } else { first.saturating_add(plan.id - 1) };
-        plan.arguments.push(format!("--schema-registry={}", host_port(&host, port)));
+        plan.arguments.push(format!("{option}={}", host_port(host, port)));
     }
-    Ok(())
 }
 
 /// Event of a node's process.
@@ -264,6 +307,12 @@ impl Arguments {
         let mut node_commands = node_commands(self, cluster, &directory, &ports, &security);
         let stored_id = resume(&mut node_commands, &directory)?;
         add_registries(&mut node_commands, &self.node, environment)?;
+        let admin = self.admin_listen.as_deref().or(environment.text("KLAMM_ADMIN_LISTEN")?);
+        let _claims = match admin.filter(|address| !address.is_empty()) {
+            Some(address) => add_admin_ports(&mut node_commands, address).map(|()| Vec::new())?,
+            None if cluster.port == 0 => Vec::new(),
+            None => add_default_admin_ports(&mut node_commands, ADMIN_PORT, &ports),
+        };
         self.node.console(environment)?;
         // Invalid settings are reported once, before any node runs.
         let settings = node_commands.iter().map(|plan| plan.settings(&self.node, environment));
@@ -557,6 +606,25 @@ mod tests {
                 nodes.map(|node| node.arguments),
                 expected.map(|address| [format!("--schema-registry={address}")])
             );
+        }
+    }
+
+    #[test]
+    fn each_node_has_its_own_http_port() {
+        let two = || [1, 2].map(|id| NodeCommand { id, address: String::new(), arguments: Vec::new() });
+        let mut nodes = two();
+        add_admin_ports(&mut nodes, "[::1]:7000").unwrap();
+        assert_eq!(
+            nodes.map(|node| node.arguments),
+            [["--admin-listen=[::1]:7000"], ["--admin-listen=[::1]:7001"]]
+        );
+
+        let (server, other_cluster) =
+            (TcpListener::bind((HOST, 0)).unwrap(), UdpSocket::bind((HOST, 0)).unwrap());
+        for taken in [server.local_addr(), other_cluster.local_addr()] {
+            let mut nodes = two();
+            add_default_admin_ports(&mut nodes, taken.unwrap().port() - 1, &[]);
+            assert_eq!(nodes.map(|node| node.arguments.concat()), ["", "--admin-listen=localhost:0"]);
         }
     }
 

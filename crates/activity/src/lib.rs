@@ -9,6 +9,7 @@
 pub mod addresses;
 pub mod explain;
 pub mod history;
+pub mod problems;
 pub mod refusals;
 mod report;
 pub mod text;

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use klamm_base::types::{NodeId, TimestampMs};
+use klamm_base::types::{NodeId, Offset, TimestampMs};
 
 /// Tag of the field in DescribeCluster.
 pub const TAG: u16 = klamm_protocol::tags::ACTIVITY;
@@ -12,6 +12,8 @@ pub const CONSOLE_CLIENT_ID: &str = "klamm-console";
 pub const QUERY_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of groups in a query.
 pub const QUERY_GROUPS_MAX: usize = 200;
+/// Number of places that fit into a query.
+pub const QUERY_PLACES_MAX: usize = 750;
 /// Maximum size of a report in JSON.
 pub const REPORT_BYTES_MAX: usize = 1_000_000;
 /// Maximum number of clients in a report.
@@ -28,6 +30,27 @@ pub struct Query {
     pub probe: bool,
     /// Groups whose events and lag history are wanted.
     pub groups: Vec<String>,
+    /// Looks for stuck groups now, and for the problems of the whole cluster.
+    pub diagnosis: bool,
+    /// Places whose next records are wanted. Needs CLUSTER_ACTION.
+    pub places: Vec<Place>,
+}
+
+/// The two halves of a topic id, a partition, and an offset.
+pub type Place = ((u64, u64), i32, Offset);
+
+/// Result of the search for the first record from a [`Place`] on, without markers and aborted records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum NextRecord {
+    Dated(TimestampMs),
+    /// There is none before this offset, where the search has ended.
+    NoneBefore(Offset),
+    /// It has no timestamp, or cannot be read.
+    Unknown,
+    /// It is being downloaded from tiered storage.
+    Downloading,
+    /// The node cannot search there now.
+    Deferred,
 }
 
 /// State and recent history of one node, as far as the user may see it.
@@ -39,6 +62,10 @@ pub struct Report {
     pub started_ms: TimestampMs,
     /// Needs DESCRIBE on the cluster.
     pub problems: Vec<Problem>,
+    /// Problems of the whole cluster, other than those that Metadata shows. Needs DESCRIBE on the cluster.
+    pub cluster_problems: Vec<Problem>,
+    /// For the first of the wanted places, as many as the node had time for.
+    pub next_records: Vec<NextRecord>,
     /// What the probe of tiered storage has found. It is critical if the node must not get tiered replicas.
     pub probe: Option<Problem>,
     /// Age of the oldest record that is not in tiered storage, or 0; `None` if the node leads no partition that is copied there.
@@ -46,6 +73,8 @@ pub struct Report {
     pub uncopied_ms: Option<i64>,
     /// Time of the cluster's newest complete backup. Needs DESCRIBE on the cluster.
     pub backup_ms: Option<TimestampMs>,
+    /// Whether the user has DESCRIBE on the cluster; `None` from an older node.
+    pub sees_cluster: Option<bool>,
     /// True if the user has ALTER on the cluster. Other users get only their own clients and refusals.
     pub sees_all_users: bool,
     pub clients: Vec<Client>,
@@ -77,7 +106,7 @@ impl Report {
     }
 }
 
-/// Condition of the node that an operator should act on.
+/// Condition that an operator should act on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Problem {
@@ -196,6 +225,13 @@ mod tests {
         assert_eq!(report.groups[0].events, [event(2), event(3)]);
         assert!((0..10).any(|_| !report.halve()));
         assert_eq!(report, Report { clients_omitted: 5, ..Report::default() });
+    }
+
+    #[test]
+    fn the_longest_places_fit_into_a_query() {
+        let places = vec![((u64::MAX, u64::MAX), i32::MAX, i64::MAX); QUERY_PLACES_MAX];
+        let json = serde_json::to_vec(&Query { places, ..Query::default() });
+        assert!(json.is_ok_and(|json| json.len() <= QUERY_BYTES_MAX));
     }
 
     #[test]

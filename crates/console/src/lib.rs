@@ -28,6 +28,7 @@ use records::saved::SavedRanges;
 use unsent::Unsent;
 
 pub use browser::{has_json_body, protect};
+pub use klamm_activity::problems::Finding;
 pub use query::topics::Summary;
 pub use root::Root;
 pub use routes::{asset, has_path, landing, refusal, wants_json};

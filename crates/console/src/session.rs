@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 
-use crate::Summary;
+use crate::{Finding, Summary};
 use klamm_base::types::{NodeId, TimestampMs};
 use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
@@ -68,6 +68,9 @@ pub trait Session: Send + Sync {
     fn topics(&self) -> Vec<Summary> {
         self.topics_with(Detail::Partitions)
     }
+
+    /// Problems of the whole cluster, as far as the user may see them.
+    fn cluster_problems(&self) -> Vec<Finding>;
 
     /// The built-in schema registry, if there is one that the user may use.
     fn registry(&self) -> Option<Arc<dyn InProcess>>;

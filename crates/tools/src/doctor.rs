@@ -1,6 +1,5 @@
 //! `klamm doctor`: connects as a client does, follows the address of each broker, and says what to change.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,17 +7,18 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::{MetadataResponseBroker, MetadataResponseTopic};
-use kafka_protocol::messages::{MetadataRequest, MetadataResponse, SaslHandshakeRequest};
+use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse, SaslHandshakeRequest};
 use tokio::net::lookup_host;
 
 use super::options::join;
 use super::{FAILED, Output};
+use klamm_activity::problems::{Partitions, Replication};
+use klamm_activity::{Query, Report};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
-use klamm_base::error::explain::unclean_election;
 use klamm_base::types::NodeId;
 use klamm_client::admin::configs::{Kind, describe_request};
-use klamm_client::admin::nodes::quorum_request;
+use klamm_client::admin::nodes::{activity_request, quorum_request, reported};
 use klamm_client::client_config::{ClientConfig, merged};
 use klamm_client::failure::Failure;
 use klamm_client::security::PeerSecurity;
@@ -31,13 +31,13 @@ use klamm_protocol::messages::Request;
 const CLIENT_ID: &str = "klamm-doctor";
 /// Timeout of a connection, and of a response.
 const PATIENCE_MS: i64 = 5_000;
-/// Number of partitions that a problem names.
-const NAMES_MAX: usize = 5;
 
 /// Check that clients reach every broker, and say what to change if not
 ///
 /// Connects as a client does, follows the address that each broker advertises, and looks for partitions without a leader
-/// or with missing replicas. Works with Apache Kafka too. The exit code is 1 if there is a problem.
+/// or with missing replicas. Works with Apache Kafka too. The exit code is 1 if one of these checks fails.
+///
+/// Also prints the problems that klamm's nodes report, such as a full disk, a stuck group or a single point of failure.
 #[derive(Debug, clap::Parser)]
 #[command(name = "doctor", bin_name = "klamm doctor")]
 pub(crate) struct Doctor {
@@ -49,6 +49,9 @@ pub(crate) struct Doctor {
     /// Client properties file, for TLS and SASL
     #[arg(long, value_name = "FILE")]
     command_config: Option<PathBuf>,
+    /// Also exit with 1 if a node reports a problem, or its report is unavailable
+    #[arg(long)]
+    strict: bool,
 }
 
 impl Run for Doctor {
@@ -57,7 +60,7 @@ impl Run for Doctor {
         let mut options =
             PeerOptions::new(&config.client_id, Clock::system()).with_security(&config.security);
         options.connect_timeout_ms = PATIENCE_MS;
-        let mut problems = Vec::new();
+        let (mut problems, mut reports) = (Vec::new(), Reports::default());
         for address in self.address.unwrap_or(self.bootstrap_server).split(',') {
             let (host, port) = parse_host_port(klamm_client::cluster::without_protocol(address.trim()))?;
             if host.is_empty() || port == 0 {
@@ -66,15 +69,55 @@ impl Run for Doctor {
                 )
                 .into());
             }
-            problems.extend(examine(&Address { host: host.into(), port }, &options, output).await?);
+            problems
+                .extend(examine(&Address { host: host.into(), port }, &options, &mut reports, output).await?);
         }
-        if problems.is_empty() {
-            return Ok(());
-        }
-        for problem in problems {
+        for problem in problems.iter().chain(&reports.problems) {
             writeln!(output, "{problem}")?;
         }
-        Err(Failure::Reported(FAILED))
+        if reports.are_denied {
+            writeln!(
+                output,
+                "The nodes' own problems were not checked: that needs DESCRIBE on the cluster."
+            )?;
+        }
+        // Scripts wait for the exit code 0, which a lasting warning must not withhold.
+        let is_flawed = reports.are_denied || !reports.problems.is_empty();
+        if !problems.is_empty() || (self.strict && is_flawed) {
+            Err(Failure::Reported(FAILED))
+        } else {
+            Ok(())
+        }
+    }
+}
+
+/// What the nodes report, without repetitions.
+#[derive(Default)]
+struct Reports {
+    problems: Vec<Problem>,
+    are_denied: bool,
+}
+
+impl Reports {
+    fn add(&mut self, node: NodeId, report: Result<Option<Report>, String>) {
+        let report = report.map(Option::unwrap_or_default).unwrap_or_else(|error| {
+            let (cause, fix) = (format!("It sends no report: {error}."), "Look at its log.".to_owned());
+            Report {
+                problems: vec![klamm_activity::Problem { is_critical: false, cause, fix }],
+                ..Report::default()
+            }
+        });
+        self.are_denied |= report.sees_cluster == Some(false);
+        let place = format!(" on node {node}");
+        for (place, found) in [("", report.cluster_problems), (&place, report.problems)] {
+            for one in found {
+                let severity = if one.is_critical { "Critical" } else { "Warning" };
+                let problem = Problem::with_prefix(&format!("{severity}{place}: "), &one);
+                if !self.problems.contains(&problem) {
+                    self.problems.push(problem);
+                }
+            }
+        }
     }
 }
 
@@ -85,16 +128,25 @@ struct Problem {
     fix: String,
 }
 
+impl Problem {
+    fn with_prefix(prefix: &str, problem: &klamm_activity::Problem) -> Self {
+        // The text may come from a server, and goes to a terminal.
+        let clause = |text: &str| text.strip_suffix('.').unwrap_or(text).replace(char::is_control, "?");
+        Self { fault: format!("{prefix}{}", clause(&problem.cause)), fix: clause(&problem.fix) }
+    }
+}
+
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.\n  {}.", self.fault, self.fix)
     }
 }
 
-/// Looks for problems, and prints a line if there are none.
+/// Looks for the problems that a client notices, and prints a line if there are none. Collects the brokers' reports.
 async fn examine(
     address: &Address,
     options: &PeerOptions,
+    reports: &mut Reports,
     output: Output<'_>,
 ) -> Result<Vec<Problem>, Failure> {
     let first = match Visit::to(address, options, None).await {
@@ -106,7 +158,16 @@ async fn examine(
     };
     let brokers = &first.metadata.brokers;
     let follow = brokers.iter().map(|broker| first.follow(broker, address, options));
-    let mut problems: Vec<_> = join_all(follow).await.into_iter().flatten().collect();
+    let (mut problems, mut asked) = (Vec::new(), Vec::new());
+    for (broker, visit) in brokers.iter().zip(join_all(follow).await) {
+        match visit {
+            Ok(visit) => asked.push(async move { (broker.node_id.0, visit.report().await) }),
+            Err(problem) => problems.push(problem),
+        }
+    }
+    for (node, report) in join_all(asked).await {
+        reports.add(node, report);
+    }
     if first.lacks_controller().await {
         problems.insert(
             0,
@@ -125,7 +186,8 @@ async fn examine(
     if problems.is_empty() {
         let ids = join(brokers.iter().map(|broker| broker.node_id.0), ", ");
         let cluster = first.metadata.cluster_id.as_deref().unwrap_or_default();
-        writeln!(output, "All is well: clients reach every broker of cluster {cluster} ({ids}).")?;
+        let start = if reports.problems.is_empty() { "All is well: clients" } else { "Clients" };
+        writeln!(output, "{start} reach every broker of cluster {cluster} ({ids}).")?;
     }
     Ok(problems)
 }
@@ -160,7 +222,7 @@ impl Visit {
         broker: &MetadataResponseBroker,
         way: &Address,
         options: &PeerOptions,
-    ) -> Option<Problem> {
+    ) -> Result<Self, Problem> {
         let id = broker.node_id.0;
         let port = u16::try_from(broker.port).unwrap_or(0);
         let address = Address { host: broker.host.as_str().into(), port };
@@ -168,7 +230,7 @@ impl Visit {
             Err(obstacle) => obstacle,
             Ok(there) if there.metadata.cluster_id != self.metadata.cluster_id => Obstacle::OtherCluster,
             Ok(there) if there.has_id(id).await == Some(false) => Obstacle::OtherBroker,
-            Ok(_) => return None,
+            Ok(there) => return Ok(there),
         };
         let is_here = self.has_id(id).await == Some(true);
         let right = if is_here { way.to_string() } else { "HOST:PORT".to_owned() };
@@ -179,13 +241,22 @@ impl Visit {
         };
         let security = &options.security;
         let protocol = SecurityProtocol::of(security.tls.is_some(), security.login.is_some()).name();
-        Some(Problem {
+        Err(Problem {
             fault: format!("Broker {id} sends clients to {address}, but {obstacle}"),
             fix: format!(
                 "{start} klamm with --advertise {right}, or Apache Kafka with advertised.listeners={protocol}://{right} \
                  (KAFKA_ADVERTISED_LISTENERS in its image)"
             ),
         })
+    }
+
+    /// `None` if the broker is not klamm.
+    async fn report(&self) -> Result<Option<Report>, String> {
+        match ask(&self.peer, activity_request(&Query { diagnosis: true, ..Query::default() })).await {
+            Ok(response) => reported(&response).map_err(|failure| failure.to_string()),
+            Err(ClientError::Unsupported { .. }) => Ok(None),
+            Err(error) => Err(error.to_string()),
+        }
     }
 
     /// True if this is the broker with the id; `None` if the user may not know. Only the broker itself describes its
@@ -309,54 +380,25 @@ async fn mechanisms(address: &Address, options: &PeerOptions) -> Option<String> 
 }
 
 fn partition_problems(address: &str, topics: &[MetadataResponseTopic]) -> Vec<Problem> {
-    let (mut leaderless, mut lagging) = (Vec::new(), Vec::new());
-    let (mut owners, mut late) = (BTreeSet::new(), BTreeSet::new());
+    let ids = |ids: &Vec<BrokerId>| ids.iter().map(|id| id.0).collect::<Vec<_>>();
+    let mut partitions = Partitions::default();
     for topic in topics {
         let name = topic.name.as_ref().map_or("", |name| name.as_str());
-        for partition in &topic.partitions {
-            let shown = format!("{name}-{}", partition.partition_index);
-            let (replicas, isr) = (&partition.replica_nodes, &partition.isr_nodes);
-            let missing = replicas.iter().filter(|id| !isr.contains(id)).map(|id| id.0);
-            if partition.leader_id.0 < 0 {
-                leaderless.push(shown);
-                let offline = &partition.offline_replicas;
-                owners.extend(if offline.is_empty() { replicas } else { offline }.iter().map(|id| id.0));
-            } else if isr.len() < replicas.len() {
-                lagging.push(shown);
-                late.extend(missing);
-            }
+        for one in &topic.partitions {
+            let [replicas, isr, offline] =
+                &[&one.replica_nodes, &one.isr_nodes, &one.offline_replicas].map(ids);
+            // Metadata lacks the minimum, so the nodes report what depends on it.
+            let state = Replication { has_leader: one.leader_id.0 >= 0, replicas, isr, offline, min_isr: 0 };
+            partitions.add(name, one.partition_index, state);
         }
     }
-    let mut problems = Vec::new();
-    if !leaderless.is_empty() {
-        problems.push(Problem {
-            fault: format!("Partitions have no leader: {}", shortened(&leaderless)),
-            fix: format!(
-                "Start these brokers with their original data: {}. {}",
-                join(owners, ", "),
-                unclean_election(address)
-            ),
-        });
-    }
-    if !lagging.is_empty() {
-        problems.push(Problem {
-            fault: format!("Partitions are under-replicated: {}", shortened(&lagging)),
-            fix: format!("Start these brokers, or wait until they have caught up: {}", join(late, ", ")),
-        });
-    }
-    problems
-}
-
-fn shortened(names: &[String]) -> String {
-    let shown = names.iter().take(NAMES_MAX).cloned().collect::<Vec<_>>().join(", ");
-    let more = names.len().saturating_sub(NAMES_MAX);
-    if more == 0 { shown } else { format!("{shown} and {more} more") }
+    partitions.failures(address).iter().map(|found| Problem::with_prefix("", &found.problem)).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use kafka_protocol::messages::TopicName;
     use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
-    use kafka_protocol::messages::{BrokerId, TopicName};
 
     use super::*;
 

@@ -54,6 +54,10 @@ fn lag_and_log_size_are_reported_once_per_partition() {
         (lags == [records - COMMITTED; 7]).then_some(())
     };
     cluster.until("the lag of each partition", lag);
+    cluster.until("the lag in time of each partition", |cluster| {
+        let ages = values(cluster, "kafka_consumer_lag_millis", "consumergroup=\"readers\"");
+        (ages.len() == 7 && ages.iter().all(|age| *age > 0)).then_some(())
+    });
     for (metric, expected) in [
         ("kafka_topic_partition_current_offset", records),
         ("kafka_topic_partition_replicas", 3),
@@ -61,6 +65,28 @@ fn lag_and_log_size_are_reported_once_per_partition() {
     ] {
         assert_eq!(values(&cluster, metric, "topic=\"safe\""), [expected], "{metric}");
     }
+}
+
+#[test]
+fn neither_dead_nodes_nor_controllers_count_as_brokers() {
+    let mut layout = Layout::three(Kind::Klamm, Voters::Fixed).quick();
+    layout.roles[0] = "controller";
+    let mut cluster = Cluster::start(layout);
+    let has =
+        |cluster: &Cluster, id, start: &str| scrape(cluster, id).iter().any(|line| line.starts_with(start));
+    for metric in ["kafka_server_replicamanager_leadercount", "kafka_server_kafkaserver_brokerstate"] {
+        assert_eq!([1, 2].map(|id| has(&cluster, id, metric)), [false, true], "{metric}");
+    }
+    cluster.kill9(3);
+    for line in ["kafka_brokers 1", r#"klamm_problems{kind="node_down",severity="warning"} 1"#] {
+        cluster.until(line, |cluster| has(cluster, 2, line).then_some(()));
+    }
+    let leader = cluster.controller();
+    cluster.kill9(leader);
+    let survivor = if leader == 1 { 2 } else { 1 };
+    cluster.until("no leader", |cluster| {
+        has(cluster, survivor, "kafka_server_raftmetrics_current_leader -1").then_some(())
+    });
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::net::TcpListener;
 use std::process::Command;
 use std::thread;
 
+use integration::cluster::{Cluster, Kind, Layout, Voters};
 use integration::{Klamm, binary};
 use tempfile::TempDir;
 
@@ -39,6 +40,28 @@ fn advertised_addresses_are_followed() {
         has(&shown, &[&format!("Broker 1 sends clients to {advertised}, but {fault}.")]);
         has(&shown, &[&format!("--advertise {own}"), &format!("advertised.listeners=PLAINTEXT://{own} ")]);
     }
+}
+
+#[test]
+fn a_single_point_of_failure_is_a_warning_only_in_a_cluster() {
+    let single = Klamm::spawn(&["--topic", "orders"]);
+    has(&doctor(&[single.bootstrap(), "--strict"], 0), &["All is well"]);
+
+    let mut cluster = Cluster::start(Layout::three(Kind::Klamm, Voters::Fixed));
+    cluster.routes().create_topic("safe", 1, 3, &[]);
+    cluster.routes().create_topic("orders", 1, 1, &[]);
+    let owner = cluster.until("the topic on every node", |cluster| {
+        let leaders = cluster
+            .routes()
+            .each_broker()
+            .into_iter()
+            .map(|one| Some(one.partitions("orders")?.first()?.leader));
+        leaders.collect::<Option<Vec<_>>>()?.pop()
+    });
+    let shown = doctor(&[&cluster.bootstrap()], 0);
+    has(&shown, &[&format!("Warning: Losing node {owner} would lose records of orders.")]);
+    assert!(shown.matches("Losing").count() == 1 && !shown.contains("All is well"), "{shown}");
+    doctor(&[&cluster.bootstrap(), "--strict"], 1);
 }
 
 #[test]

@@ -118,6 +118,7 @@ metrics! {
     Gauge REQUEST_HANDLER_IDLE = "kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent" [] also ["kafka_server_kafkarequesthandlerpool_requesthandleravgidlepercent_oneminuterate"], "The same value: klamm has one thread pool where Kafka has two.";
     Counter REQUEST_HANDLER_IDLE_TOTAL = "kafka_server_kafkarequesthandlerpool_requesthandleravgidlepercent_total" [], "Average idle time of the worker threads since startup, in nanoseconds.";
 
+    Gauge PROBLEMS = "klamm_problems" ["kind", "severity"], "Problems that this node finds, as `klamm doctor` and the console describe them; 0 for each other kind.";
     Gauge BROKER_STATE = "kafka_server_kafkaserver_brokerstate" [], "Kafka's BrokerState: 1 starting, 2 waiting to be unfenced, 3 running, 6 in controlled shutdown, 7 stopping.";
     Counter DISK_READ_BYTES = "kafka_server_kafkaserver_linux_disk_read_bytes" [], "Bytes that this process read from disks.";
     Counter DISK_WRITE_BYTES = "kafka_server_kafkaserver_linux_disk_write_bytes" [], "Bytes that this process wrote to disks.";
@@ -179,6 +180,8 @@ metrics! {
     Gauge CLEANER_MAX_COMPACTION_DELAY_SECS = "kafka_log_logcleaner_max_compaction_delay_secs" [], "Seconds by which compaction is behind max.compaction.lag.ms.";
     Gauge CLEANER_DEAD_THREAD_COUNT = "kafka_log_logcleaner_deadthreadcount" [], "Failed compaction threads: always 0, as each compaction is a separate task.";
     Gauge OFFLINE_LOG_DIRECTORY_COUNT = "kafka_log_logmanager_offlinelogdirectorycount" [], "Data directories that cannot be written.";
+    Gauge DISK_FREE_BYTES = "klamm_disk_free_bytes" [], "Free space on the volume of the data directory.";
+    Gauge DISK_SIZE_BYTES = "klamm_disk_size_bytes" [], "Size of that volume.";
     Gauge STORE_LIVE_BYTES = "kafka_log_store_live_bytes" [], "Bytes of the store's SST files and of the live records in its blob files.";
     Gauge STORE_GARBAGE_BYTES = "kafka_log_store_garbage_bytes" [], "Bytes of deleted records that are still in blob files, counted once their keys are compacted.";
     Gauge STORE_UNFLUSHED_BYTES = "kafka_log_store_unflushed_bytes" [], "Bytes in memtables, which crash recovery replays from the WAL.";
@@ -245,7 +248,7 @@ metrics! {
     Gauge SHARE_STATE_LAST_PRUNED_OFFSET = "kafka_server_share_coordinator_metrics_last_pruned_offset" ["topic", "partition"], "Offset below which obsolete records of a partition of __share_group_state were deleted.";
 
     Gauge RAFT_CURRENT_STATE = "kafka_server_raftmetrics_current_state" ["current_state"] also ["kafka_server_raft_metrics_current_state_info"], "1 for the current state of this node in the metadata quorum.";
-    Gauge RAFT_CURRENT_LEADER = "kafka_server_raftmetrics_current_leader" [] also ["kafka_server_raft_metrics_current_leader"], "Node id of the quorum's leader, -1 if unknown.";
+    Gauge RAFT_CURRENT_LEADER = "kafka_server_raftmetrics_current_leader" [] also ["kafka_server_raft_metrics_current_leader"], "Node id of the quorum's leader, -1 if it is unknown or does not respond.";
     Gauge RAFT_CURRENT_EPOCH = "kafka_server_raftmetrics_current_epoch" [] also ["kafka_server_raft_metrics_current_epoch"], "Epoch of the quorum's leader.";
     Gauge RAFT_CURRENT_VOTE = "kafka_server_raftmetrics_current_vote" [] also ["kafka_server_raft_metrics_current_vote"], "Node id that this node voted for, -1 if it did not vote.";
     Gauge RAFT_HIGH_WATERMARK = "kafka_server_raftmetrics_high_watermark" [] also ["kafka_server_raft_metrics_high_watermark"], "High watermark of the metadata log.";
@@ -297,10 +300,10 @@ metrics! {
     Gauge REGISTRY_UNREADABLE_RECORDS = "klamm_schema_registry_unreadable_records" [], "Records of _schemas that this node skipped.";
     Counter REGISTRY_CONFLICTS_TOTAL = "klamm_schema_registry_write_conflicts_total" [], "Writes that were decided again because _schemas had changed.";
 
-    Gauge BROKERS = "kafka_brokers" [], "Brokers of the cluster.";
-    Gauge BROKER_INFO = "kafka_broker_info" ["id", "address"], "1 for every broker of the cluster.";
+    Gauge BROKERS = "kafka_brokers" [], "Brokers that Metadata lists: those that are not fenced.";
+    Gauge BROKER_INFO = "kafka_broker_info" ["id", "address"], "1 for each of these brokers.";
     Gauge TOPIC_PARTITIONS = "kafka_topic_partitions" ["topic"], "Partitions of a topic; reported by the leader of the first one.";
-    Gauge TOPIC_CURRENT_OFFSET = "kafka_topic_partition_current_offset" ["topic", "partition"], "Log end offset of a partition.";
+    Gauge TOPIC_CURRENT_OFFSET = "kafka_topic_partition_current_offset" ["topic", "partition"], "High watermark of a partition.";
     Gauge TOPIC_OLDEST_OFFSET = "kafka_topic_partition_oldest_offset" ["topic", "partition"], "Log start offset of a partition.";
     Gauge TOPIC_IN_SYNC_REPLICA = "kafka_topic_partition_in_sync_replica" ["topic", "partition"], "In-sync replicas of a partition.";
     Gauge TOPIC_LEADER = "kafka_topic_partition_leader" ["topic", "partition"], "Node id of a partition's leader, -1 if it has none.";
@@ -309,9 +312,9 @@ metrics! {
     Gauge TOPIC_UNDER_REPLICATED = "kafka_topic_partition_under_replicated_partition" ["topic", "partition"], "1 if a partition has fewer in-sync replicas than replicas.";
     Gauge GROUP_CURRENT_OFFSET = "kafka_consumergroup_current_offset" ["consumergroup", "topic", "partition"], "Committed offset of a group.";
     Gauge GROUP_CURRENT_OFFSET_SUM = "kafka_consumergroup_current_offset_sum" ["consumergroup", "topic"], "Sum of the offsets that a group committed in a topic.";
-    Gauge GROUP_LAG = "kafka_consumergroup_lag" ["consumergroup", "topic", "partition"], "Consumer lag of a group in a partition, in records.";
+    Gauge GROUP_LAG = "kafka_consumergroup_lag" ["consumergroup", "topic", "partition"] also ["kafka_consumergroup_uncommitted_offsets"], "Consumer lag of a group in a partition, in records.";
     Gauge GROUP_LAG_SUM = "kafka_consumergroup_lag_sum" ["consumergroup", "topic"], "Consumer lag of a group in a topic, in records.";
-    Gauge GROUP_LAG_MS = "kafka_consumer_lag_millis" ["consumergroup", "topic", "partition"], "Age of the next record that a group reads, in milliseconds, estimated from the log end offsets at earlier scrapes; 0 if it has read all records, absent if the record is older than the known history.";
+    Gauge GROUP_LAG_MS = "kafka_consumer_lag_millis" ["consumergroup", "topic", "partition"], "Age of the next record that a group reads, in milliseconds, by the record's timestamp; 0 if it has read all records.";
     Gauge GROUP_MEMBERS = "kafka_consumergroup_members" ["consumergroup"], "Members of a group.";
 
     Gauge PROCESS_CPU_SECONDS = "process_cpu_seconds_total" [], "CPU time of this process in seconds.";

@@ -4,8 +4,8 @@ use futures_util::future::BoxFuture;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::{Node, PartitionData as Quorum};
 use kafka_protocol::messages::{
-    BrokerId, DescribeClusterRequest, DescribeQuorumRequest, DescribeQuorumResponse, RemoveRaftVoterRequest,
-    TopicName, UnregisterBrokerRequest,
+    BrokerId, DescribeClusterRequest, DescribeClusterResponse, DescribeQuorumRequest, DescribeQuorumResponse,
+    RemoveRaftVoterRequest, TopicName, UnregisterBrokerRequest,
 };
 
 use crate::cluster::Cluster;
@@ -20,9 +20,17 @@ use klamm_protocol::messages::describe_log_dirs::{
 
 /// Asks a broker for its report; `None` if it runs Apache Kafka or an older klamm.
 pub async fn activity(cluster: &Cluster, node: NodeId, query: &Query) -> Result<Option<Report>, Failure> {
-    let mut request = DescribeClusterRequest::default();
-    request.unknown_tagged_fields.insert(TAG.into(), serde_json::to_vec(query).unwrap_or_default().into());
-    let response = cluster.ask_node(node, request).await?;
+    reported(&cluster.ask_node(node, activity_request(query)).await?)
+}
+
+/// Request for a broker's report.
+pub fn activity_request(query: &Query) -> DescribeClusterRequest {
+    let json = serde_json::to_vec(query).unwrap_or_default();
+    DescribeClusterRequest::default().with_unknown_tagged_field(TAG.into(), json.into())
+}
+
+/// The report in a response; `None` if it is from Apache Kafka or an older klamm.
+pub fn reported(response: &DescribeClusterResponse) -> Result<Option<Report>, Failure> {
     check(response.error_code, response.error_message.as_deref())?;
     let report = response.unknown_tagged_fields.get(&TAG.into()).map(|field| serde_json::from_slice(field));
     report.transpose().map_err(|error| Failure::Failed(format!("invalid report: {error}")))

@@ -11,12 +11,12 @@ use super::connect::{self, Endpoint};
 use crate::error::Result;
 use crate::query::groups;
 use crate::query::nodes::{self, Broker, Refused};
-use crate::query::topics::Summary;
 use crate::ui::chart::chart;
-use crate::ui::format::{ago, byte_rate, clipped, compact, count, duration, number, some};
+use crate::ui::format::{ago, byte_rate, clipped, compact, duration, number};
 use crate::ui::layout::Section;
 use crate::ui::{self, Tone};
 use crate::visit::Visit;
+use klamm_activity::problems::Finding;
 use klamm_activity::{Query, Report, Sample};
 use klamm_base::types::TimestampMs;
 use klamm_security::acl::{Operation, ResourceType};
@@ -58,55 +58,14 @@ struct Overview {
     endpoints: Vec<Endpoint>,
 }
 
-fn partition_problems(brokers: &[Broker], topics: &[Summary]) -> Vec<Problem> {
-    let mut problems = Vec::new();
-    let mut add = |severity, title, cause: String, fix: &str| {
-        problems.push(Problem { severity, title, cause, fix: fix.to_owned(), link: "/cluster" });
+fn cluster_problem(Finding { kind, title, problem }: Finding) -> Problem {
+    let severity = match problem.is_critical {
+        true => Tone::Bad,
+        // An accepted risk must not hide a failure by keeping the status degraded.
+        false if kind.is_risk() => Tone::Info,
+        false => Tone::Warning,
     };
-    let affected = |partitions: fn(&Summary) -> usize| {
-        let names = topics.iter().filter(|topic| partitions(topic) > 0).map(|topic| &topic.name);
-        (topics.iter().map(partitions).sum::<usize>(), some(names, 5))
-    };
-    if let (offline @ 1.., _) = affected(|topic| topic.offline_partitions) {
-        let names = topics
-            .iter()
-            .flat_map(|topic| topic.offline.iter().map(|number| format!("{}-{number}", topic.name)));
-        let running = brokers.iter().find(|broker| !broker.is_fenced);
-        let advice = klamm_base::error::explain::unclean_election(
-            running.map_or("HOST:PORT", |broker| &broker.address),
-        );
-        add(
-            Tone::Bad,
-            format!("{} without a leader", count(offline, "partition")),
-            format!("Clients can neither produce to nor consume from {}.", some(names, 10)),
-            &format!("Start the nodes that have their replicas. {advice}."),
-        );
-    }
-    for broker in brokers.iter().filter(|broker| broker.is_fenced) {
-        add(
-            Tone::Warning,
-            format!("Node {} is down", broker.id),
-            format!(
-                "The broker at {} is fenced: it has stopped, is starting, or cannot reach the controller.",
-                broker.address
-            ),
-            &format!(
-                "Start it, or read its log. If it is gone for good, run `klamm decommission {}`.",
-                broker.id
-            ),
-        );
-    }
-    if let (behind @ 1.., names) = affected(|topic| topic.under_replicated_partitions) {
-        add(
-            Tone::Warning,
-            count(behind, "under-replicated partition"),
-            format!(
-                "Replicas of {names} are out of sync. Below min.insync.replicas, writes with acks=all fail."
-            ),
-            "Start the nodes that are down. A replica that is catching up rejoins automatically.",
-        );
-    }
-    problems
+    Problem { severity, title, cause: problem.cause, fix: problem.fix, link: "/cluster" }
 }
 
 fn node_problems(reports: &[Report]) -> impl Iterator<Item = Problem> {
@@ -164,11 +123,10 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
     let query = Query { clients: true, refusals: true, history: true, ..Query::default() };
     let (brokers, groups, reports) =
         tokio::join!(nodes::brokers(visit), groups::list(visit), nodes::reports(visit, &query));
-    let ((cluster_id, brokers), mut topics, mut refusals) =
+    let ((cluster_id, brokers), topics, mut refusals) =
         (brokers?, visit.session.topics(), nodes::refusals(&reports));
     clients::check_topics(&mut refusals, &topics);
-    topics.sort_by_key(|topic| topic.is_internal);
-    let mut problems = partition_problems(&brokers, &topics);
+    let mut problems: Vec<_> = visit.session.cluster_problems().into_iter().map(cluster_problem).collect();
     for broker in brokers
         .iter()
         .filter(|broker| !broker.is_fenced && reports.iter().all(|report| report.node != broker.id))

@@ -62,20 +62,16 @@ pub struct Summary {
     pub partitions: usize,
     pub replication_factor: usize,
     pub offline_partitions: usize,
-    /// Their numbers.
-    #[serde(skip)]
-    pub offline: Vec<i32>,
     pub under_replicated_partitions: usize,
     pub records: Option<i64>,
     pub bytes: Option<i64>,
 }
 
 impl Summary {
-    pub fn add_partition(&mut self, index: i32, has_leader: bool, replicas: &[NodeId], isr: &[NodeId]) {
+    pub fn add_partition(&mut self, has_leader: bool, replicas: &[NodeId], isr: &[NodeId]) {
         self.partitions += 1;
         self.replication_factor = self.replication_factor.max(replicas.len());
-        self.offline.extend((!has_leader).then_some(index));
-        self.offline_partitions = self.offline.len();
+        self.offline_partitions += usize::from(!has_leader);
         self.under_replicated_partitions += usize::from(isr.len() < replicas.len());
     }
 }
@@ -115,9 +111,7 @@ impl Topic {
             bytes: all().map(|partition| partition.bytes).sum(),
             ..Summary::default()
         };
-        all().for_each(|one| {
-            summary.add_partition(one.partition, one.leader.is_some(), &one.replicas, &one.isr)
-        });
+        all().for_each(|one| summary.add_partition(one.leader.is_some(), &one.replicas, &one.isr));
         summary
     }
 

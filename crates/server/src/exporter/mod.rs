@@ -3,7 +3,6 @@
 mod coordinators;
 mod elections;
 mod groups;
-mod history;
 mod process;
 pub mod sampler;
 pub mod scrape;
@@ -14,7 +13,6 @@ use std::sync::Arc;
 use crate::node::BrokerHandles;
 use crate::node::readiness::Progress;
 use elections::Elections;
-use groups::EndOffsets;
 use process::Idleness;
 
 /// Sources of the metrics, and what one scrape keeps for the next.
@@ -23,7 +21,6 @@ pub struct Exporter {
     progress: Arc<Progress>,
     elections: Arc<Elections>,
     idleness: Idleness,
-    ends: EndOffsets,
 }
 
 impl Exporter {
@@ -34,7 +31,6 @@ impl Exporter {
             progress: Arc::clone(progress),
             elections: Elections::watch(&broker.metadata),
             idleness: Idleness::now(),
-            ends: EndOffsets::default(),
         })
     }
 }

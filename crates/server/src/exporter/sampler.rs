@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::TaskTracker;
 
-use super::groups::{LEADER_TIMEOUT_MS, committed, records_behind};
 use crate::node::end_offsets::end_offsets;
+use crate::node::lag::{self, Committed, LEADER_TIMEOUT_MS, committed, records_behind};
 use crate::node::{BrokerHandles, share_offsets};
 use klamm_activity::history::{self, Lags};
 use klamm_activity::traffic::per_second;
@@ -23,6 +23,8 @@ const LAG_TIMEOUT: Duration = Duration::from_secs(3);
 /// more than a hundred times the processing time.
 const OFFSET_PAUSE_MS: usize = 1;
 const REQUEST_PAUSE_MS: usize = 10;
+/// Interval of the search for stuck groups on a node that nobody scrapes.
+const STUCK_INTERVAL_MS: i64 = 20_000;
 
 /// Samples until the node stops.
 pub fn start(broker: &Arc<BrokerHandles>, tasks: &TaskTracker) {
@@ -38,6 +40,7 @@ async fn run(broker: Arc<BrokerHandles>) {
         let at_ms = ((now_ms + 100) / SAMPLE_INTERVAL_MS + 1) * SAMPLE_INTERVAL_MS;
         clock.sleep_for(at_ms - now_ms).await;
         sampler.sample(&broker, at_ms).await;
+        lag::look_for_stuck(&broker, STUCK_INTERVAL_MS).await;
     }
 }
 
@@ -91,7 +94,7 @@ async fn lags(broker: &BrokerHandles, pause_ms: &mut usize) -> Option<Lags> {
     if fetched.len() < others.len() {
         return None;
     }
-    for (group_id, topics) in fetched {
+    for Committed { group_id, topics, .. } in fetched {
         for topic in topics {
             let known = image.topics.get(&topic.topic);
             let exists = |partition| known.is_some_and(|known| known.partition(partition).is_some());

@@ -1,7 +1,7 @@
 //! One scrape: collects the state of all parts of the broker as metrics.
 //!
-//! A scrape takes about a second at most, whatever the disk or other nodes do: that is the timeout of coordinators
-//! and other brokers, and what they do not report is left out. Everything else is read from memory.
+//! A scrape takes about a second at most, whatever the disk or other nodes do: that is the timeout of coordinators,
+//! other brokers and reads, and what they do not report is left out. Everything else is read from memory.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,10 +13,12 @@ use super::groups::{self, Groups};
 use super::process::{Idle, put_process};
 use super::topics::{is_preferred, put_logs, put_topics};
 use super::{Exporter, count};
-use crate::node::problems;
+use crate::node::{BrokerHandles, problems};
 use crate::quota::{QuotaKind, Quotas};
+use klamm_activity::problems::Kind;
 use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::metrics::{Sheet, table};
+use klamm_base::platform;
 use klamm_log::{LogManager, Reason};
 use klamm_metadata::{Image, Metadata, Status};
 use klamm_quorum::RoleName;
@@ -37,7 +39,7 @@ struct Collected {
 pub async fn scrape(exporter: Arc<Exporter>) -> Result<String, JoinError> {
     let idle = exporter.idleness.since_last();
     let broker = &exporter.broker;
-    let (groups, transactions) = tokio::join!(groups::ask(broker, &exporter.ends), Transactions::ask(broker));
+    let (groups, transactions) = tokio::join!(groups::ask(broker), Transactions::ask(broker));
     let collected = Collected { idle, groups, transactions };
     // Rendering ten thousand partitions would block a worker thread.
     spawn_blocking(move || write(&exporter, &collected)).await
@@ -54,17 +56,26 @@ fn write(exporter: &Exporter, collected: &Collected) -> String {
     put_cluster(&sheet, &image);
     put_quorum(&sheet, &broker.metadata);
     put_metadata(&sheet, &broker.metadata.status());
-    put_topics(&sheet, &image, &broker.logs, broker.metadata.node_id());
-    put_followers(&sheet, &broker.replicas.followers());
-    put_logs(&sheet, &broker.logs.all());
+    put_problems(&sheet, broker);
+    // Dashboards count the brokers by these series, which Kafka's controllers lack.
+    if broker.metadata.broker_config().roles().broker {
+        sheet.put(&table::BROKER_STATE, &[], exporter.progress.broker_state(broker));
+        put_topics(&sheet, &image, &broker.logs, broker.metadata.node_id());
+        put_followers(&sheet, &broker.replicas.followers());
+        put_logs(&sheet, &broker.logs.all());
+    }
     put_cleaner(&sheet, &broker.logs);
     put_removals(&sheet, &broker.logs);
     let store = broker.logs.store();
     put_store(&sheet, &store.usage(), store.has_lost_synced_writes());
+    if let Ok(volume) = platform::volume(store.directory()) {
+        sheet.put_f64(&table::DISK_FREE_BYTES, &[], volume.free_bytes as f64);
+        sheet.put_f64(&table::DISK_SIZE_BYTES, &[], volume.total_bytes as f64);
+    }
     put_quotas(&sheet, &broker.quotas, now_ms);
     put_coordinators(broker, &sheet, now_ms);
     if let Some(groups) = &collected.groups {
-        groups.put_on(&sheet, &image, &exporter.ends, now_ms);
+        groups.put_on(&sheet, broker, &image);
     }
     if let Some(transactions) = &collected.transactions {
         transactions.put_on(&sheet);
@@ -87,9 +98,20 @@ fn write(exporter: &Exporter, collected: &Collected) -> String {
     broker.metrics.render(&sheet) + &of_clients
 }
 
+fn put_problems(sheet: &Sheet, broker: &BrokerHandles) {
+    let found =
+        [problems::of_node(broker, &|_, _| true), problems::of_cluster(broker, &|_, _| true)].concat();
+    for kind in Kind::ALL {
+        sheet.put(
+            &table::PROBLEMS,
+            &kind.labels(),
+            count(found.iter().filter(|one| one.kind == *kind).count()),
+        );
+    }
+}
+
 fn put_broker(sheet: &Sheet, exporter: &Exporter) {
     let broker = &exporter.broker;
-    sheet.put(&table::BROKER_STATE, &[], exporter.progress.broker_state(broker));
     let is_offline = !broker.logs.store().health().borrow().is_sound();
     sheet.put(&table::OFFLINE_LOG_DIRECTORY_COUNT, &[], is_offline.into());
     let (elections, unclean) = exporter.elections.counts();
@@ -150,7 +172,8 @@ fn put_quotas(sheet: &Sheet, quotas: &Quotas, now_ms: MonotonicMs) {
 }
 
 fn put_cluster(sheet: &Sheet, image: &Image) {
-    let active = image.brokers.values().filter(|broker| broker.is_active()).count();
+    let unfenced = || image.brokers.values().filter(|broker| !broker.fenced);
+    let active = unfenced().count();
     let all = || image.topics.iter().flat_map(|topic| topic.partitions().map(|(_, partition)| partition));
     let without_leader = all().filter(|partition| partition.serving_leader() < 0).count();
     let not_preferred = all().filter(|partition| !is_preferred(partition)).count();
@@ -161,11 +184,11 @@ fn put_cluster(sheet: &Sheet, image: &Image) {
         (&table::PREFERRED_REPLICA_IMBALANCE_COUNT, not_preferred),
         (&table::ACTIVE_BROKER_COUNT, active),
         (&table::FENCED_BROKER_COUNT, image.brokers.len() - active),
-        (&table::BROKERS, image.brokers.len()),
+        (&table::BROKERS, active),
     ] {
         sheet.put(metric, &[], count(value));
     }
-    for broker in image.brokers.values() {
+    for broker in unfenced() {
         let address = broker
             .endpoints
             .first()
@@ -180,7 +203,9 @@ fn put_quorum(sheet: &Sheet, metadata: &Metadata) {
     let Some(quorum) = metadata.quorum().status() else { return };
     let leads = quorum.role == RoleName::Leader;
     sheet.put(&table::RAFT_CURRENT_STATE, &[quorum.role.as_str()], 1);
-    sheet.put(&table::RAFT_CURRENT_LEADER, &[], quorum.leader.unwrap_or(-1).into());
+    // Without a majority no new epoch begins, so the quorum's state keeps a leader that is dead.
+    let leader = quorum.leader.filter(|_| metadata.quorum().leaderless().is_none());
+    sheet.put(&table::RAFT_CURRENT_LEADER, &[], leader.unwrap_or(-1).into());
     sheet.put(&table::RAFT_CURRENT_EPOCH, &[], quorum.epoch.into());
     // A leader has voted for itself.
     let voted = if leads { quorum.leader } else { quorum.voted };

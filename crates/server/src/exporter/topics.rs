@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::count;
 use klamm_base::metrics::{Sheet, table};
-use klamm_base::types::NodeId;
+use klamm_base::types::{CLUSTER_METADATA_TOPIC, NodeId};
 use klamm_log::{LogManager, Partition};
 use klamm_metadata::{Image, PartitionImage};
 
@@ -85,7 +85,9 @@ pub(super) fn put_topics(sheet: &Sheet, image: &Image, logs: &LogManager, node_i
                 put_replica(sheet, [&topic.name, &number], replicas, is_led, &mut totals);
             }
             if speaks {
-                put_partition(sheet, [&topic.name, &number], partition, replicas, log.as_deref());
+                // Only the leader knows the offsets.
+                let log = log.as_deref().filter(|_| is_led);
+                put_partition(sheet, [&topic.name, &number], partition, replicas, log);
             }
         }
     }
@@ -170,6 +172,8 @@ pub(super) fn put_logs(sheet: &Sheet, partitions: &[Arc<Partition>]) {
     }
     let producers: usize = partitions.iter().map(|partition| partition.producer_count()).sum();
     sheet.put(&table::PRODUCER_ID_COUNT, &[], count(producers));
+    // As in Kafka, the quorum's traffic has its own metrics.
+    replicated.remove(CLUSTER_METADATA_TOPIC);
     for (topic, bytes) in replicated {
         sheet.put(&table::REPLICATION_BYTES_IN_TOTAL, &[topic], i64::try_from(bytes).unwrap_or(i64::MAX));
     }

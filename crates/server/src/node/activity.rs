@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use parking_lot::Mutex;
 
 use super::BrokerHandles;
+use super::lag::GroupLags;
 use super::readiness::Progress;
 use klamm_activity::Client;
 use klamm_activity::addresses::Addresses;
@@ -27,6 +28,7 @@ pub struct Activity {
     pub addresses: Mutex<Addresses>,
     /// Stays empty unless the node samples.
     pub history: Mutex<History>,
+    pub(super) lags: GroupLags,
     pub(super) progress: OnceLock<Weak<Progress>>,
     connections: Mutex<HashMap<u64, Arc<dyn OpenClient>>>,
     opened: AtomicU64,
@@ -50,6 +52,7 @@ impl Activity {
             refusals: Mutex::default(),
             addresses: Mutex::default(),
             history: Mutex::default(),
+            lags: GroupLags::default(),
             progress: OnceLock::new(),
             connections: Mutex::default(),
             opened: AtomicU64::new(0),

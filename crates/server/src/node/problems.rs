@@ -1,14 +1,18 @@
-//! Conditions of this node that an operator should act on. They name no topic, group or user.
+//! Conditions that an operator should act on: the one list behind `klamm doctor`, the console and the metric of problems.
 
 use std::sync::{Arc, Weak};
 
-use super::BrokerHandles;
+use super::{BrokerHandles, lag};
 use klamm_activity::Problem;
+use klamm_activity::problems::{Finding, Kind, Names, Partitions, Replication};
 use klamm_activity::text::{self, sentence};
 use klamm_base::platform;
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
-
+use klamm_config::listener::host_port;
 use klamm_log::Partition;
+use klamm_metadata::controller::topics::spread_replicas;
+use klamm_metadata::image::{BrokerImage, ConfigResource};
+use klamm_security::acl::{CLUSTER, ResourceType};
 use klamm_security::tls::Validity;
 
 /// A disk is nearly full with less than a tenth of it free, and less than this.
@@ -16,29 +20,111 @@ const LOW_DISK_BYTES: u64 = 2 << 30;
 /// Time beyond `transaction.max.timeout.ms` after which an open transaction hangs, as in Kafka's metric of late ones.
 const LATE_TRANSACTION_MS: i64 = 300_000;
 
-fn critical(cause: String, fix: &str) -> Problem {
-    Problem { is_critical: true, cause, fix: fix.to_owned() }
+/// Tells whether the user may describe a topic or a group. Problems leave out the others.
+pub type Sees<'a> = &'a dyn Fn(ResourceType, &str) -> bool;
+
+/// Problems that follow from the metadata, and are the same on every node.
+pub fn of_cluster(broker: &BrokerHandles, sees: Sees<'_>) -> Vec<Finding> {
+    let (config, image) = (broker.metadata.broker_config(), broker.metadata.image());
+    let is_up = |id| image.brokers.get(&id).is_some_and(|one| !one.fenced);
+    let mut partitions = Partitions::default();
+    for topic in image.topics.iter().filter(|topic| sees(ResourceType::Topic, &topic.name)) {
+        // Resolving the whole configuration of every topic would cost many times as much.
+        let own = image.config(&ConfigResource::topic(Arc::clone(&topic.name)));
+        let own = own.and_then(|values| values.get("min.insync.replicas")?.trim().parse().ok());
+        let min_isr = usize::try_from(own.unwrap_or(config.min_insync_replicas)).unwrap_or(1);
+        for (index, one) in topic.partitions() {
+            let (has_leader, replicas, isr) = (is_up(one.serving_leader()), &one.replicas, &one.isr);
+            let offline = &replicas.iter().copied().filter(|id| !is_up(*id)).collect::<Vec<_>>();
+            partitions.add(&topic.name, index, Replication { has_leader, replicas, isr, offline, min_isr });
+        }
+    }
+    let address = |one: Option<&Arc<BrokerImage>>| {
+        let listener = config.inter_broker_listener_name.as_deref().unwrap_or("PLAINTEXT");
+        let endpoint = one.and_then(|one| one.endpoint(listener).or(one.endpoints.first()));
+        endpoint.map_or_else(|| "HOST:PORT".to_owned(), |endpoint| host_port(&endpoint.host, endpoint.port))
+    };
+    let mut problems = Vec::new();
+    for down in image.brokers.values().filter(|one| one.fenced) {
+        let (id, address) = (down.id, address(Some(down)));
+        let cause = format!(
+            "Broker {id} at {address} is fenced: it has stopped, is starting, or cannot reach the controller."
+        );
+        let fix =
+            format!("Start it, or read its log. If it is gone for good, run `klamm decommission {id}`.");
+        problems.push(Kind::NodeDown.found(cause, &fix).titled(format!("Node {id} is down")));
+    }
+    problems.extend(partitions.failures(&address(image.brokers.values().find(|one| !one.fenced))));
+    // Nobody expects a single broker to survive its own loss.
+    if image.brokers.len() > 1 {
+        problems.extend(partitions.risks());
+        problems.extend(few_voters(broker).filter(|_| sees(ResourceType::Cluster, CLUSTER)));
+    }
+    problems
 }
 
-fn warning(cause: String, fix: &str) -> Problem {
-    Problem { is_critical: false, cause, fix: fix.to_owned() }
+fn few_voters(broker: &BrokerHandles) -> Option<Finding> {
+    let voters = broker
+        .metadata
+        .quorum()
+        .status()
+        .map(|status| status.voters)
+        .filter(|voters| (1..3).contains(voters))?;
+    let cause = format!(
+        "The quorum has {voters} voter(s). Losing one would stop leader elections and all changes to topics."
+    );
+    Some(
+        Kind::FewVoters
+            .found(cause, "Run three controllers.")
+            .titled("The quorum survives no failure".to_owned()),
+    )
 }
 
-/// Current problems, the critical ones first.
-pub(crate) fn find(broker: &BrokerHandles) -> Vec<Problem> {
+/// Problems of this node and of the groups that it coordinates, the critical ones first.
+pub(crate) fn of_node(broker: &BrokerHandles, sees: Sees<'_>) -> Vec<Finding> {
     let mut problems = Vec::new();
     of_store(broker, &mut problems);
     of_logs(broker, &mut problems);
-    of_cluster(broker, &mut problems);
+    of_membership(broker, &mut problems);
     of_security(broker, &mut problems);
     problems.extend(few_replicas(broker));
     problems.extend(of_tiered_storage(broker));
     problems.extend(hanging_transactions(broker));
-    problems.sort_by_key(|problem| !problem.is_critical);
+    problems.extend(stuck_groups(broker, sees));
+    problems.sort_by_key(|found| !found.problem.is_critical);
     problems
 }
 
-fn of_store(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
+/// Names one partition of each group.
+fn stuck_groups(broker: &BrokerHandles, sees: Sees<'_>) -> Option<Finding> {
+    let image = broker.metadata.image();
+    let (mut names, mut last) = (Names::default(), None);
+    for ((group, of), offset) in lag::stuck(broker) {
+        let Some(topic) = image.topics.by_id(of.topic_id) else { continue };
+        if last.as_ref() != Some(&group)
+            && sees(ResourceType::Group, &group)
+            && sees(ResourceType::Topic, &topic.name)
+        {
+            names.add(format_args!(
+                "{} at offset {offset} of {}-{}",
+                text::name(&group),
+                topic.name,
+                of.partition
+            ));
+            last = Some(group);
+        }
+    }
+    let minutes = lag::STUCK_MS / 60_000;
+    (!names.is_empty()).then(|| {
+        Kind::StuckGroup.found(
+            format!("Groups with members have not advanced for {minutes} minutes, though records wait: {names}."),
+            "Read the logs of their consumers, which may fail on that record or not commit. The group's page in the \
+             console shows other causes.",
+        )
+    })
+}
+
+fn of_store(broker: &BrokerHandles, problems: &mut Vec<Finding>) {
     const SPACE: &str = "Enlarge the disk. Deleting topics or lowering their `retention.ms` or `retention.bytes` also frees \
                          space, but removes records permanently, whether or not they were consumed.";
     let store = broker.logs.store();
@@ -54,34 +140,42 @@ fn of_store(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
             (false, false) if cause.contains("disk is full") => SPACE,
             (false, false) => "Check the disk and its free space. The node resumes writes automatically.",
         };
-        problems.push(critical(cause, fix));
+        problems.push(Kind::StoreFailure.found(cause, fix));
     } else if let Ok(volume) = platform::volume(store.directory())
         && volume.free_bytes < LOW_DISK_BYTES.min(volume.total_bytes / 10)
     {
         let (free, total) = (volume.free_bytes >> 20, volume.total_bytes >> 20);
-        problems.push(warning(format!("The disk is nearly full: {free} of {total} MiB are free."), SPACE));
+        problems.push(
+            Kind::LowDiskSpace
+                .found(format!("The disk is nearly full: {free} of {total} MiB are free."), SPACE),
+        );
     }
     if store.has_lost_synced_writes() {
         let cause = "The disk lost writes that it had confirmed as synced.".to_owned();
-        problems.push(warning(cause, "Check the disk and its write cache. The node's log has the details."));
+        problems.push(
+            Kind::LostSyncedWrites
+                .found(cause, "Check the disk and its write cache. The node's log has the details."),
+        );
     }
     if store.usage().is_write_stalled {
         let cause = "Writes are slowed down, as the disk does not keep up.".to_owned();
-        problems
-            .push(warning(cause, "Use a faster disk, compress records in the producers, or add brokers."));
+        problems.push(
+            Kind::WriteStall
+                .found(cause, "Use a faster disk, compress records in the producers, or add brokers."),
+        );
     }
 }
 
-fn of_logs(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
+fn of_logs(broker: &BrokerHandles, problems: &mut Vec<Finding>) {
     if let count @ 1.. = broker.logs.committed_truncations() {
-        problems.push(critical(
+        problems.push(Kind::TruncatedRecords.found(
             format!("The node has truncated committed records that a leader lacked, and keeps {count} file(s) with them."),
             "Read the files in the folder `truncated` of its data directory with `klamm dump-log`, then move their folders \
              away. They are deleted after `klamm.log.preserve.ms`.",
         ));
     }
     if let count @ 1.. = broker.logs.strays().len() {
-        problems.push(warning(
+        problems.push(Kind::StrayLogs.found(
             format!("The node has set aside {count} log(s) that the metadata does not mention."),
             "That is expected if their topics were deleted while it was down. Otherwise stop it and copy its data \
              directory, as they are deleted after `klamm.log.preserve.ms`. Its log names them.",
@@ -89,26 +183,28 @@ fn of_logs(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
     }
 }
 
-fn of_cluster(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
+fn of_membership(broker: &BrokerHandles, problems: &mut Vec<Finding>) {
     let progress = broker.activity.progress.get().and_then(Weak::upgrade);
     // The store's own problem is listed already.
     let accepts_records = broker.logs.store().health().borrow().accepts_records();
     if let Some(why) =
         progress.filter(|_| accepts_records).and_then(|progress| progress.why_not_ready(broker))
     {
-        problems.push(critical(
+        problems.push(Kind::NotReady.found(
             format!("The node is not ready: {why}."),
             "Unless it is starting or stopping, check that a majority of the controllers runs, and that it can reach them.",
         ));
     }
     if broker.metadata.quorum().is_joining() {
         let cause = "The node is not a voter yet, so the quorum survives fewer failures.".to_owned();
-        problems
-            .push(warning(cause, "If that lasts, check that the other nodes reach its advertised address."));
+        problems.push(
+            Kind::NotVoter
+                .found(cause, "If that lasts, check that the other nodes reach its advertised address."),
+        );
     }
     let failed = broker.replicas.followers().failed;
     if failed > 0 {
-        problems.push(warning(
+        problems.push(Kind::FailedFollowers.found(
             format!("Replication to this node fails for {failed} of its partitions."),
             "The node's log names the partitions and the errors. Check that it can reach their leaders.",
         ));
@@ -116,7 +212,7 @@ fn of_cluster(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
     let status = broker.metadata.status();
     let errors = status.load_errors + status.apply_errors;
     if errors > 0 {
-        problems.push(warning(
+        problems.push(Kind::MetadataErrors.found(
             format!("The node could not load or apply {errors} of the changes to the metadata."),
             "Its log has the errors. Remove their cause, and restart the node.",
         ));
@@ -124,9 +220,11 @@ fn of_cluster(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
 }
 
 /// Internal topics that were created before the other brokers joined.
-fn few_replicas(broker: &BrokerHandles) -> Option<Problem> {
+fn few_replicas(broker: &BrokerHandles) -> Option<Finding> {
     let (config, image) = (broker.metadata.broker_config(), broker.metadata.image());
-    let wanted = usize::try_from(config.default_replication_factor.min(3)).ok()?.min(image.brokers.len());
+    let default =
+        spread_replicas(&image, &config).or(usize::try_from(config.default_replication_factor).ok())?;
+    let wanted = default.min(3).min(image.brokers.len());
     let names = [
         CONSUMER_OFFSETS_TOPIC,
         TRANSACTION_STATE_TOPIC,
@@ -137,7 +235,7 @@ fn few_replicas(broker: &BrokerHandles) -> Option<Problem> {
     let topics = names.into_iter().filter_map(|name| image.topics.get(name));
     let count = topics.filter(|topic| topic.partitions().any(|(_, one)| one.replicas.len() < wanted)).count();
     (count > 0).then(|| {
-        warning(
+        Kind::FewInternalReplicas.found(
             format!("{count} internal topic(s) have fewer than {wanted} replicas: offsets, transactions or schemas are less durable than records."),
             &format!("Run `klamm rebalance --replication-factor {wanted}`. It also copies other topics with fewer replicas, \
                       which needs disk space: check with `--dry-run` first."),
@@ -145,19 +243,25 @@ fn few_replicas(broker: &BrokerHandles) -> Option<Problem> {
     })
 }
 
-fn of_security(broker: &BrokerHandles, problems: &mut Vec<Problem>) {
+fn of_security(broker: &BrokerHandles, problems: &mut Vec<Finding>) {
     let now_seconds = broker.clock.now_ms() / 1_000;
     for (listener, Validity { subject, end, .. }) in broker.certificates.ending(now_seconds) {
         let certificate = format!("The certificate {} of the listener {listener}", text::name(&subject));
         let fix = "Renew it. The node reloads changed certificate files without a restart.";
         problems.push(match (end - now_seconds) / 3_600 {
-            _ if end < now_seconds => critical(format!("{certificate} has expired."), fix),
-            hours @ ..48 => warning(format!("{certificate} expires in {hours} h."), fix),
-            hours => warning(format!("{certificate} expires in {} days.", hours / 24), fix),
+            _ if end < now_seconds => {
+                Kind::CertificateExpired.found(format!("{certificate} has expired."), fix)
+            }
+            hours @ ..48 => {
+                Kind::CertificateExpiring.found(format!("{certificate} expires in {hours} h."), fix)
+            }
+            hours => {
+                Kind::CertificateExpiring.found(format!("{certificate} expires in {} days.", hours / 24), fix)
+            }
         });
     }
     if broker.access.as_ref().is_some_and(|access| access.is_dry_run()) {
-        problems.push(warning(
+        problems.push(Kind::AclDryRun.found(
             "ACLs are not enforced: the authorizer is in a dry run.".to_owned(),
             "Add the ACLs that `/denied` lists, then restart the node without the dry run. Review them first: the list \
              includes unwanted clients, and lacks those that have been idle, which would be denied.",
@@ -170,21 +274,24 @@ pub(crate) fn tiered_partitions(broker: &BrokerHandles) -> usize {
     broker.logs.all().iter().filter(|log| log.config().remote_storage_enable).count()
 }
 
-fn of_tiered_storage(broker: &BrokerHandles) -> Option<Problem> {
+fn of_tiered_storage(broker: &BrokerHandles) -> Option<Finding> {
     if let Some(remote) = broker.remote.get() {
         let fix = "Check the object store and its credentials. The node's log has the errors. Until then, records stay \
                    on the local disk, which may fill up.";
-        return remote.problem().map(|cause| warning(cause, fix));
+        return remote.problem().map(|cause| Kind::TieredStorageFailure.found(cause, fix));
     }
     let fix = "Restart it with the `--remote` of the other nodes. Until then, it cannot serve or save anything in the bucket.";
     match tiered_partitions(broker) {
         0 => lacks_tiered_storage(broker).then(|| {
-            warning("The node has no tiered storage, but the cluster has tiered topics.".to_owned(), fix)
+            Kind::TieredStorageUnset
+                .found("The node has no tiered storage, but the cluster has tiered topics.".to_owned(), fix)
         }),
-        count => Some(critical(
-            format!("The node has no tiered storage, but {count} of its partitions need it."),
-            fix,
-        )),
+        count => {
+            Some(Kind::TieredPartitionsUnserved.found(
+                format!("The node has no tiered storage, but {count} of its partitions need it."),
+                fix,
+            ))
+        }
     }
 }
 
@@ -199,14 +306,16 @@ pub fn lacks_tiered_storage(broker: &BrokerHandles) -> bool {
 /// Tries tiered storage now. Unlike the other problems, the result has the object store's error.
 pub(crate) async fn probe_tiered_storage(broker: &BrokerHandles, is_allowed: bool) -> Option<Problem> {
     if !is_allowed {
-        return Some(warning(
-            "Its tiered storage was not checked.".to_owned(),
-            "That needs ALTER on the cluster.",
-        ));
+        let (cause, fix) = ("Its tiered storage was not checked.", "That needs ALTER on the cluster.");
+        return Some(Problem { is_critical: false, cause: cause.to_owned(), fix: fix.to_owned() });
     }
     let Some(remote) = broker.remote.get() else {
         let fix = "Its log says why. Restart it with the --remote of the other nodes.";
-        return Some(critical("It has no tiered storage.".to_owned(), fix));
+        return Some(Problem {
+            is_critical: true,
+            cause: "It has no tiered storage.".to_owned(),
+            fix: fix.to_owned(),
+        });
     };
     let flaw = remote.probe().await.err()?;
     Some(Problem {
@@ -220,7 +329,7 @@ pub(crate) async fn probe_tiered_storage(broker: &BrokerHandles, is_allowed: boo
     })
 }
 
-fn hanging_transactions(broker: &BrokerHandles) -> Option<Problem> {
+fn hanging_transactions(broker: &BrokerHandles) -> Option<Finding> {
     let limit_ms =
         i64::from(broker.metadata.broker_config().transaction_max_timeout_ms) + LATE_TRANSACTION_MS;
     let late_ms = broker.logs.clock().read().wall_ms - limit_ms;
@@ -235,7 +344,7 @@ fn hanging_transactions(broker: &BrokerHandles) -> Option<Problem> {
     };
     let count = broker.logs.all().iter().filter(hangs).count();
     (count > 0).then(|| {
-        warning(
+        Kind::HangingTransaction.found(
             format!(
                 "A transaction may hang in {count} of this node's partitions: it is open, and its last record is dated \
                  more than {} minutes ago. Consumers with `read_committed` wait for it.",

@@ -16,13 +16,14 @@ use klamm_base::types::{TimestampMs, is_internal_topic};
 use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
-use klamm_console::{Detail, LabApi, Session, Summary};
+use klamm_console::{Detail, Finding, LabApi, Session, Summary};
 use klamm_log::Partition;
 use klamm_metadata::TopicImage;
 use klamm_registry_client::InProcess;
 use klamm_registry_server::{Call, Server};
 use klamm_security::acl::{CLUSTER, Operation, ResourceType};
 use klamm_security::caller::Caller;
+use klamm_server::node::problems;
 use klamm_server::node::schemas::RegistryUser;
 
 /// Size of a response of the lab.
@@ -68,6 +69,10 @@ impl Session for User {
         self.rights.would_pass(operation, resource)
     }
 
+    fn cluster_problems(&self) -> Vec<Finding> {
+        problems::of_cluster(&self.admin.broker, &|kind, name| self.may(Operation::Describe, (kind, name)))
+    }
+
     fn topics_with(&self, detail: Detail) -> Vec<Summary> {
         let image = self.admin.broker.metadata.image();
         let mut summaries = Vec::with_capacity(image.topics.len());
@@ -81,10 +86,10 @@ impl Session for User {
             match detail {
                 Detail::Nothing => {}
                 Detail::Partitions => {
-                    for (index, partition) in topic.partitions() {
+                    for (_, partition) in topic.partitions() {
                         let has_leader =
                             image.brokers.get(&partition.serving_leader()).is_some_and(|one| !one.fenced);
-                        summary.add_partition(index, has_leader, &partition.replicas, &partition.isr);
+                        summary.add_partition(has_leader, &partition.replicas, &partition.isr);
                     }
                 }
                 Detail::Records => {

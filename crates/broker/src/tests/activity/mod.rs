@@ -3,6 +3,7 @@
 
 mod connections;
 mod groups;
+mod lag;
 mod requests;
 mod users;
 

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use crate::api::context::Context;
-use crate::node::{BrokerHandles, problems};
+use crate::node::{BrokerHandles, lag, problems};
 use klamm_activity::refusals::{self, Viewer};
 use klamm_activity::{
     CLIENTS_MAX, Client, GroupEvent, GroupHistory, QUERY_BYTES_MAX, QUERY_GROUPS_MAX, Query,
@@ -23,6 +23,8 @@ use klamm_security::acl::{CLUSTER, Operation, ResourceType};
 
 /// Time that a coordinator gets to tell the subscriptions of a group.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_millis(500);
+/// Shortest time between two searches for stuck groups that queries cause.
+const DIAGNOSIS_INTERVAL_MS: i64 = 1_000;
 /// Number of subscriptions that are reported of a group.
 const SUBSCRIPTIONS_MAX: usize = 1_000;
 
@@ -42,10 +44,16 @@ pub(in crate::api) async fn answer(context: &Context, field: &[u8]) -> Result<By
     let query =
         (field.len() <= QUERY_BYTES_MAX).then(|| serde_json::from_slice::<Query>(field).ok()).flatten();
     let query = query.filter(|query| query.groups.len() <= QUERY_GROUPS_MAX).ok_or_else(invalid)?;
+    let on_cluster = |operation| context.may_silently(operation, ResourceType::Cluster, CLUSTER);
+    if query.diagnosis && on_cluster(Operation::Describe) {
+        lag::look_for_stuck(&context.broker, DIAGNOSIS_INTERVAL_MS).await;
+    }
     let mut report = of_node(context, &query);
+    if !query.places.is_empty() && on_cluster(Operation::ClusterAction) {
+        report.next_records = lag::search_here(&context.broker, query.places).await;
+    }
     if query.probe {
-        let is_allowed = context.may_silently(Operation::Alter, ResourceType::Cluster, CLUSTER);
-        report.probe = problems::probe_tiered_storage(&context.broker, is_allowed).await;
+        report.probe = problems::probe_tiered_storage(&context.broker, on_cluster(Operation::Alter)).await;
     }
     let wanted: BTreeSet<&str> = query.groups.iter().map(String::as_str).collect();
     let visible =
@@ -78,8 +86,15 @@ fn of_node(context: &Context, query: &Query) -> Report {
         sees_all_users: viewer.sees_all_users,
         ..Report::default()
     };
-    if on_cluster(Operation::Describe) {
-        report.problems = problems::find(broker);
+    report.sees_cluster = Some(on_cluster(Operation::Describe));
+    if report.sees_cluster == Some(true) {
+        let sees = |kind, name: &str| context.may_silently(Operation::Describe, kind, name);
+        report.problems = problems::of_node(broker, &sees).into_iter().map(|found| found.problem).collect();
+        if query.diagnosis {
+            let found =
+                problems::of_cluster(broker, &sees).into_iter().filter(|found| !found.kind.is_in_metadata());
+            report.cluster_problems = found.map(|found| found.problem).collect();
+        }
         report.backup_ms = broker.metadata.image().last_backup_ms();
         report.uncopied_ms = broker.remote.get().and_then(|remote| remote.uncopied_ms().into_values().max());
         if query.history {

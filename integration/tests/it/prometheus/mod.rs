@@ -1,6 +1,8 @@
 //! A real Prometheus scrapes a broker under load. Every expression of the dashboards must return data, and each alert must
 //! fire when it should.
 
+mod panels;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -76,12 +78,16 @@ impl Drop for Load {
     }
 }
 
-/// Writes `grafana/prometheus.yml` with this broker as its target.
-fn write_configuration(directory: &Path, target: &str) {
+/// Writes `grafana/prometheus.yml` with these admin URLs as its targets, and with another job name.
+fn write_configuration(directory: &Path, urls: &[String], interval: &str) {
     let ours = fs::read_to_string(grafana().join("prometheus.yml")).expect("prometheus.yml");
-    let text = ours
-        .replace("127.0.0.1:9404", target)
-        .replace("interval: 5s", &format!("interval: {SCRAPE_INTERVAL}"));
+    let mut text = ours
+        .replace("job_name: klamm", "job_name: kafka")
+        .replace("interval: 5s", &format!("interval: {interval}"));
+    for index in 0..3 {
+        let target = urls.get(index).map(|url| format!("{:?}", url.trim_start_matches("http://")));
+        text = text.replace(&format!("\"127.0.0.1:{}\"", 9404 + index), &target.unwrap_or_default());
+    }
     fs::write(directory.join("prometheus.yml"), text).expect("the directory is ours");
     fs::copy(grafana().join("alerts.yml"), directory.join("alerts.yml")).expect("the directory is ours");
     for arguments in [["check", "config", "prometheus.yml"], ["check", "rules", "alerts.yml"]] {
@@ -133,21 +139,23 @@ fn query(prometheus: &str, expression: &str) -> Option<Value> {
     serde_json::from_str(&text).ok()
 }
 
-/// All expressions of a dashboard with its variables replaced.
-fn expressions(dashboard: &Path) -> Vec<String> {
+/// All expressions of a dashboard with its variables replaced, each after the title of its panel.
+fn expressions(dashboard: &Path) -> Vec<(String, String)> {
     let text = fs::read_to_string(dashboard).expect("a dashboard");
     let dashboard: Value = serde_json::from_str(&text).expect("a dashboard is JSON");
-    let panels = dashboard["panels"].as_array().expect("a dashboard has panels");
-    let targets = panels.iter().filter_map(|panel| panel["targets"].as_array()).flatten();
-    let expressions = targets.map(|target| target["expr"].as_str().expect("a target has an expression"));
-    let filled = expressions.map(|expression| {
-        ["$job", "$instance", "$topic"]
-            .iter()
-            .fold(expression.replace("$__rate_interval", RATE_INTERVAL), |text, name| {
-                text.replace(name, ".*")
-            })
-    });
-    filled.collect()
+    let mut found = Vec::new();
+    for panel in dashboard["panels"].as_array().expect("a dashboard has panels") {
+        for target in panel["targets"].as_array().into_iter().flatten() {
+            let expression = target["expr"].as_str().expect("a target has an expression");
+            let filled = ["$job", "$instance", "$topic"]
+                .iter()
+                .fold(expression.replace("$__rate_interval", RATE_INTERVAL), |text, name| {
+                    text.replace(name, ".*")
+                });
+            found.push((panel["title"].as_str().expect("a panel has a title").to_owned(), filled));
+        }
+    }
+    found
 }
 
 #[test]
@@ -155,7 +163,7 @@ fn expressions(dashboard: &Path) -> Vec<String> {
 fn every_expression_of_the_dashboards_returns_data() {
     let klamm = Klamm::spawn(&["--topic", "loaded:3"]);
     let directory = tempfile::tempdir().expect("a temporary directory");
-    write_configuration(directory.path(), klamm.admin_url().trim_start_matches("http://"));
+    write_configuration(directory.path(), &[klamm.admin_url().to_owned()], SCRAPE_INTERVAL);
     let (_running, prometheus) = start_prometheus(directory.path());
     let _load = Load::start(klamm.bootstrap(), "loaded");
 
@@ -163,7 +171,7 @@ fn every_expression_of_the_dashboards_returns_data() {
     let expressions: Vec<_> =
         dashboards.flat_map(|file| expressions(&file.expect("a file").path())).collect();
     assert!(!expressions.is_empty());
-    for expression in &expressions {
+    for (_, expression) in &expressions {
         until(&format!("data for {expression}"), PATIENCE, || {
             let answer = query(&prometheus, expression)?;
             (!answer["data"]["result"].as_array()?.is_empty()).then_some(())
@@ -182,9 +190,57 @@ fn every_expression_of_the_dashboards_returns_data() {
     println!("{} rules are loaded, none fires", rules.len());
 }
 
-/// For each alert the series that make it fire, with one value per minute.
+/// For each alert the series that make it fire exactly once, with one value per minute. Some cases add series that must
+/// not make it fire.
 const FIRES: &[(&str, &[(&str, &str)])] = &[
     ("KlammDown", &[("up{job=\"klamm\",instance=\"a\"}", "0x30")]),
+    (
+        "KlammDown",
+        &[
+            ("up{job=\"kafka\",instance=\"a\"}", "1 0x30"),
+            ("kafka_log_store_live_bytes{job=\"kafka\",instance=\"a\"}", "1"),
+            ("up{job=\"kafka\",instance=\"other\"}", "0x30"),
+            ("up{job=\"klamm\",instance=\"b\",optional=\"true\"}", "0x30"),
+        ],
+    ),
+    (
+        "KlammDown",
+        &[
+            ("up{job=\"kafka\",instance=\"new\",pod=\"p\"}", "0x30"),
+            ("kafka_log_store_live_bytes{job=\"kafka\",instance=\"old\",pod=\"p\"}", "1"),
+        ],
+    ),
+    (
+        "KlammTargetsGone",
+        &[
+            ("kafka_log_store_live_bytes{job=\"a\"}", "1"),
+            ("kafka_log_store_live_bytes{job=\"b\"}", "1x30"),
+            ("up{job=\"b\"}", "1x30"),
+        ],
+    ),
+    (
+        "KlammNodeProblem",
+        &[("klamm_problems{kind=\"stuck_group\"}", "1x30"), ("klamm_problems{kind=\"stray_logs\"}", "1x30")],
+    ),
+    (
+        "KafkaActiveController",
+        &[
+            ("kafka_controller_kafkacontroller_activecontrollercount{job=\"c\",namespace=\"a\"}", "0x30"),
+            ("kafka_controller_kafkacontroller_activecontrollercount{job=\"c\",namespace=\"b\"}", "1x30"),
+            ("kafka_controller_kafkacontroller_activecontrollercount{job=\"b\"}", "0x30"),
+            ("kafka_server_raftmetrics_current_state{job=\"b\",current_state=\"observer\"}", "1x30"),
+        ],
+    ),
+    ("KlammSinglePointOfFailure", &[("klamm_problems{kind=\"single_point_of_failure\"}", "1x30")]),
+    ("KlammDiskFillsUp", &[("klamm_disk_free_bytes", "100-1x30"), ("klamm_disk_size_bytes", "1000x30")]),
+    (
+        "KlammNoBackup",
+        &[
+            ("process_start_time_seconds", "-100000x30"),
+            ("kafka_log_store_live_bytes", "1x30"),
+            ("kafka_brokers", "3x30"),
+        ],
+    ),
     (
         "KafkaActiveController",
         &[("kafka_controller_kafkacontroller_activecontrollercount{job=\"klamm\",instance=\"a\"}", "0x30")],

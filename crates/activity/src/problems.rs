@@ -1,0 +1,267 @@
+//! The kinds of problems that `klamm doctor`, the console and the metrics report, and the rules for those of partitions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use crate::Problem;
+use klamm_base::error::explain::unclean_election;
+use klamm_base::types::NodeId;
+
+/// Number of names that a problem lists.
+const NAMES_MAX: usize = 5;
+const CRITICAL: &str = "critical";
+const WARNING: &str = "warning";
+
+macro_rules! kinds {
+    ($($kind:ident = $name:literal, $severity:ident;)*) => {
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Kind { $($kind),* }
+
+        impl Kind {
+            pub const ALL: &[Self] = &[$(Self::$kind),*];
+
+            /// Name and severity. Alert rules select by them, so they must not change.
+            pub fn labels(self) -> [&'static str; 2] {
+                match self { $(Self::$kind => [$name, $severity]),* }
+            }
+        }
+    };
+}
+
+kinds! {
+    OfflinePartitions = "offline_partitions", CRITICAL;
+    NodeDown = "node_down", WARNING;
+    UnderReplicated = "under_replicated", WARNING;
+    UnderMinIsr = "under_min_isr", CRITICAL;
+    SinglePointOfFailure = "single_point_of_failure", WARNING;
+    FewVoters = "few_voters", WARNING;
+    FewInternalReplicas = "few_internal_replicas", WARNING;
+    StuckGroup = "stuck_group", WARNING;
+    HangingTransaction = "hanging_transaction", WARNING;
+    NotReady = "not_ready", CRITICAL;
+    NotVoter = "not_voter", WARNING;
+    FailedFollowers = "failed_followers", WARNING;
+    MetadataErrors = "metadata_errors", WARNING;
+    StoreFailure = "store_failure", CRITICAL;
+    LowDiskSpace = "low_disk_space", WARNING;
+    LostSyncedWrites = "lost_synced_writes", WARNING;
+    WriteStall = "write_stall", WARNING;
+    TruncatedRecords = "truncated_records", CRITICAL;
+    StrayLogs = "stray_logs", WARNING;
+    CertificateExpiring = "certificate_expiring", WARNING;
+    CertificateExpired = "certificate_expired", CRITICAL;
+    AclDryRun = "acl_dry_run", WARNING;
+    TieredStorageFailure = "tiered_storage_failure", WARNING;
+    TieredStorageUnset = "tiered_storage_unset", WARNING;
+    TieredPartitionsUnserved = "tiered_partitions_unserved", CRITICAL;
+}
+
+impl Kind {
+    /// True if any client can find it in a Metadata response, also of Apache Kafka.
+    pub fn is_in_metadata(self) -> bool {
+        matches!(self, Self::OfflinePartitions | Self::UnderReplicated)
+    }
+
+    /// True if it is about a failure that has not happened.
+    pub fn is_risk(self) -> bool {
+        matches!(self, Self::SinglePointOfFailure | Self::FewVoters)
+    }
+
+    pub fn found(self, cause: String, fix: &str) -> Finding {
+        let problem = Problem { is_critical: self.labels()[1] == CRITICAL, cause, fix: fix.to_owned() };
+        Finding { kind: self, title: String::new(), problem }
+    }
+}
+
+/// A problem with its kind.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    pub kind: Kind,
+    /// Heading of a problem of the cluster. Those of a node have none.
+    pub title: String,
+    pub problem: Problem,
+}
+
+impl Finding {
+    #[must_use]
+    pub fn titled(self, title: String) -> Self {
+        Self { title, ..self }
+    }
+}
+
+/// The first few of many names, and their number.
+#[derive(Debug, Default)]
+pub struct Names {
+    first: Vec<String>,
+    count: usize,
+}
+
+impl Names {
+    pub fn add(&mut self, name: impl fmt::Display) {
+        self.count += 1;
+        if self.count <= NAMES_MAX {
+            self.first.push(name.to_string());
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    fn counted(&self, noun: &str) -> String {
+        format!("{} {noun}{}", self.count, if self.count == 1 { "" } else { "s" })
+    }
+}
+
+impl fmt::Display for Names {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.first.join(", "))?;
+        match self.count - self.first.len() {
+            0 => Ok(()),
+            more => write!(f, " and {more} more"),
+        }
+    }
+}
+
+/// Replication state of a partition.
+#[derive(Clone, Copy, Debug)]
+pub struct Replication<'a> {
+    pub has_leader: bool,
+    pub replicas: &'a [NodeId],
+    pub isr: &'a [NodeId],
+    pub offline: &'a [NodeId],
+    /// `min.insync.replicas` of its topic.
+    pub min_isr: usize,
+}
+
+/// Topics that depend on one node.
+#[derive(Debug, Default)]
+struct Dependents<'a> {
+    lost: BTreeSet<&'a str>,
+    stopped: BTreeSet<&'a str>,
+}
+
+/// Collects the problems of partitions.
+#[derive(Debug, Default)]
+pub struct Partitions<'a> {
+    leaderless: Names,
+    owners: BTreeSet<NodeId>,
+    lagging: Names,
+    late: BTreeSet<NodeId>,
+    refusing: Names,
+    dependents: BTreeMap<NodeId, Dependents<'a>>,
+}
+
+impl<'a> Partitions<'a> {
+    pub fn add(&mut self, topic: &'a str, index: i32, state: Replication<'_>) {
+        let Replication { has_leader, replicas, isr, offline, min_isr } = state;
+        if !has_leader {
+            self.leaderless.add(format_args!("{topic}-{index}"));
+            self.owners.extend(if offline.is_empty() { replicas } else { offline });
+            return;
+        }
+        if isr.len() < replicas.len() {
+            self.lagging.add(format_args!("{topic}-{index}"));
+            self.late.extend(replicas.iter().filter(|id| !isr.contains(id)));
+        }
+        // As in Kafka, a partition never needs more in-sync replicas than it has replicas.
+        let needed = min_isr.min(replicas.len());
+        if isr.len() < needed {
+            self.refusing.add(format_args!("{topic}-{index}"));
+        }
+        if let [only] = isr {
+            self.dependents.entry(*only).or_default().lost.insert(topic);
+        } else if isr.len() == needed {
+            for id in isr {
+                self.dependents.entry(*id).or_default().stopped.insert(topic);
+            }
+        }
+    }
+
+    /// What fails now. The advised commands connect to `address`.
+    pub fn failures(&self, address: &str) -> Vec<Finding> {
+        let Self { leaderless, lagging, refusing, .. } = self;
+        let ids = |ids: &BTreeSet<NodeId>| ids.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
+        let catch_up =
+            format!("Start these brokers, or wait until they have caught up: {}.", ids(&self.late));
+        let mut found = Vec::new();
+        if !leaderless.is_empty() {
+            let (owners, election) = (ids(&self.owners), unclean_election(address));
+            let cause = format!("Partitions have no leader: {leaderless}.");
+            let fix = format!("Start these brokers with their original data: {owners}. {election}.");
+            let title = format!("{} without a leader", leaderless.counted("partition"));
+            found.push(Kind::OfflinePartitions.found(cause, &fix).titled(title));
+        }
+        if !refusing.is_empty() {
+            let cause = format!(
+                "Partitions refuse writes with acks=all, as too few replicas are in sync: {refusing}."
+            );
+            let title = format!("{} below min.insync.replicas", refusing.counted("partition"));
+            found.push(Kind::UnderMinIsr.found(cause, &catch_up).titled(title));
+        }
+        if !lagging.is_empty() {
+            let cause = format!("Partitions are under-replicated: {lagging}.");
+            let title = lagging.counted("under-replicated partition");
+            found.push(Kind::UnderReplicated.found(cause, &catch_up).titled(title));
+        }
+        found
+    }
+
+    /// What the loss of each node would do.
+    pub fn risks(&self) -> Vec<Finding> {
+        let fix = "Bring back the replicas that are out of sync. A topic needs more replicas than its `min.insync.replicas`: \
+                   with three brokers, run `klamm rebalance --replication-factor 3`. That needs disk space, so check with \
+                   `--dry-run` first.";
+        let effect = |verb: &str, topics: &BTreeSet<&str>| {
+            // Internal topics come last, so that they do not displace the user's own.
+            let (internal, own): (Vec<&str>, Vec<&str>) =
+                topics.iter().partition(|name| name.starts_with('_'));
+            let mut names = Names::default();
+            own.iter().chain(&internal).for_each(|name| names.add(name));
+            (!names.is_empty()).then(|| format!("{verb} {names}"))
+        };
+        let risks = self.dependents.iter().map(|(id, Dependents { lost, stopped })| {
+            let effects = [effect("lose records of", lost), effect("stop writes with acks=all to", stopped)];
+            let effects = effects.into_iter().flatten().collect::<Vec<_>>().join(", and would ");
+            Kind::SinglePointOfFailure
+                .found(format!("Losing node {id} would {effects}."), fix)
+                .titled(format!("Node {id} is a single point of failure"))
+        });
+        risks.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn causes(replicas: &[NodeId], isr: &[NodeId], min_isr: usize) -> Vec<String> {
+        let mut partitions = Partitions::default();
+        partitions.add(
+            "t",
+            0,
+            Replication { has_leader: !isr.is_empty(), replicas, isr, offline: &[], min_isr },
+        );
+        partitions
+            .failures("b:1")
+            .into_iter()
+            .chain(partitions.risks())
+            .map(|one| one.problem.cause)
+            .collect()
+    }
+
+    #[test]
+    fn problems_follow_from_the_in_sync_replicas() {
+        let (lagging, lost) =
+            ("Partitions are under-replicated: t-0.", "Losing node 1 would lose records of t.");
+        let refusing = "Partitions refuse writes with acks=all, as too few replicas are in sync: t-0.";
+        let stopped = [1, 2].map(|id| format!("Losing node {id} would stop writes with acks=all to t."));
+        assert!(causes(&[1, 2, 3], &[3, 1, 2], 2).is_empty());
+        assert!(causes(&[1, 2], &[1, 2], 1).is_empty());
+        assert_eq!(causes(&[1], &[1], 2), [lost]);
+        assert_eq!(causes(&[1, 2], &[1, 2], 3), stopped);
+        assert_eq!(causes(&[1, 2, 3], &[1, 2], 2), [lagging, &stopped[0], &stopped[1]]);
+        assert_eq!(causes(&[1, 2, 3], &[1], 2), [refusing, lagging, lost]);
+        assert_eq!(causes(&[1, 2, 3], &[], 2), ["Partitions have no leader: t-0."]);
+    }
+}
