@@ -1,4 +1,4 @@
-//! Recorded facts about one user. The keys begin with `klamm.granted.user.<name in base64>.`, and each has one writer:
+//! Recorded facts about one user. The keys begin with `klamm.granted.user.<name in base64>.`:
 //!
 //! | rest of the key | value | written by |
 //! |---|---|---|
@@ -6,6 +6,7 @@
 //! | `applied.<node>` | the same | that node, afterwards |
 //! | `upgraded.<node>` | the same, at its first start after a release that recorded no ended credentials | that node, once |
 //! | `directory.<node>` | the id of its data directory | that node, afterwards |
+//! | `removed` | `true` if the latest edit of any node's options removed the user | that node, afterwards |
 //! | `ended` | [`History::reversible`], and the verifiers of the latest credentials that were replaced or deleted | the controller, or under one of an earlier release the node that ended them |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -89,6 +90,7 @@ pub struct History {
     pub(super) applied: BTreeMap<NodeId, Verifier>,
     pub(super) upgraded: BTreeMap<NodeId, Verifier>,
     pub(super) directories: BTreeMap<NodeId, Uuid>,
+    pub(super) is_removed: bool,
     /// Latest first.
     pub(super) ended: Vec<Verifier>,
     /// Number of these that options have ended since the last change of the API.
@@ -135,6 +137,7 @@ impl History {
             history.given.extend(of_node("given."));
             history.applied.extend(of_node("applied."));
             history.upgraded.extend(of_node("upgraded."));
+            history.is_removed |= (key, value) == ("removed", "true");
             if let Some(node) = key.strip_prefix("directory.") {
                 history.directories.extend(node.parse::<NodeId>().ok().zip(value.parse::<Uuid>().ok()));
             }
@@ -160,6 +163,11 @@ impl History {
         (format!("{}directory.{node}", prefix(&self.user)), directory.to_string())
     }
 
+    pub(super) fn removed_entry(&self, is_removed: bool) -> Option<Entry> {
+        (is_removed != self.is_removed)
+            .then(|| (format!("{}removed", prefix(&self.user)), is_removed.to_string()))
+    }
+
     /// Records a change that ends the credentials of these mechanisms, if they exist.
     pub(super) fn ended_entry(
         &self,
@@ -181,6 +189,10 @@ impl History {
     pub(super) fn is_granted(&self, salt: &[u8]) -> bool {
         self.given.values().any(|options| options.salt == salt)
             || self.claims.iter().any(|(_, value)| *value == fingerprint(salt))
+    }
+
+    pub(super) fn has_granted_credential(&self) -> bool {
+        self.credentials.values().any(|one| self.is_granted(&one.salt))
     }
 
     /// Claims of the nodes whose last complete start was one of an earlier release.

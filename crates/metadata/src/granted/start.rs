@@ -68,10 +68,11 @@ impl<P: Password> Start<P> {
     }
 
     /// The keys to store after the changes.
-    pub fn applied(&self) -> Vec<Entry> {
+    pub fn applied(&self, outcome: Outcome) -> Vec<Entry> {
         let mut entries = Vec::new();
         if !self.is_recorded() {
-            entries = self.before.applied_entries(self.node, &self.options);
+            entries.extend(self.before.removed_entry(self.password.is_none() && outcome != Outcome::Kept));
+            entries.extend(self.before.applied_entries(self.node, &self.options));
         }
         entries.extend(self.is_new().then(|| self.before.directory_entry(self.node, self.directory)));
         entries
@@ -90,6 +91,10 @@ impl<P: Password> Start<P> {
         let change =
             |hash: Hash, new| CredentialChange { user: history.user.clone(), mechanism: hash.code(), new };
         let Some(password) = &self.password else {
+            // Another node has carried out the removal, so the API has created any present credential later.
+            if history.is_removed && !history.has_granted_credential() {
+                return (Vec::new(), Outcome::Unchanged);
+            }
             let is_rebuilt = self.is_new() && self.before.directories.contains_key(&self.node);
             let is_named =
                 history.given.iter().any(|(node, one)| one.digest.is_some() && is_member(image, *node));
@@ -167,7 +172,7 @@ impl<P: Password> Start<P> {
 
 /// True if a node whose options do not name a user removes it.
 fn removes(image: &Image, history: &History, node: NodeId, has_users: bool) -> bool {
-    let is_granted = history.credentials.values().any(|one| history.is_granted(&one.salt));
+    let is_granted = history.has_granted_credential();
     if history.named_by().any(|other| other == node) {
         // Options without any user may lack their file by mistake, and could not restore a password of the API.
         is_granted || has_users

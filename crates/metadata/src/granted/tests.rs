@@ -156,7 +156,11 @@ impl World {
         let Some(start) = start.take() else { return false };
         let (changes, result) = start.changes(&self.controller.image, &self.history());
         steps.extend(
-            changes.into_iter().map(Step::Alter).chain(start.applied().into_iter().map(Step::Record)).rev(),
+            changes
+                .into_iter()
+                .map(Step::Alter)
+                .chain(start.applied(result).into_iter().map(Step::Record))
+                .rev(),
         );
         *outcome = Some(result);
         true
@@ -211,6 +215,8 @@ struct Operator {
     known: BTreeSet<char>,
     /// Those of them that have worked since the last request to the API.
     reversible: BTreeSet<char>,
+    /// True if the latest edit dropped the user.
+    is_removed: bool,
     logins: Logins,
 }
 
@@ -232,7 +238,8 @@ impl Operator {
                     let is_rollback = last.is_some()
                         && password.is_some_and(|password| self.reversible.contains(&password))
                         && self.files.values().all(|other| *other == password);
-                    if password.is_none_or(|password| self.known.insert(password)) || is_rollback {
+                    let was_removed = std::mem::replace(&mut self.is_removed, password.is_none());
+                    if password.map_or(!was_removed, |password| self.known.insert(password)) || is_rollback {
                         self.logins = [password; 2];
                         self.reversible.extend(password);
                     }

@@ -58,6 +58,9 @@ fn parse(text: &str) -> Result<Vec<(String, String)>, Failure> {
         let parts = outside_brackets(pair, '=').map(|at| (&pair[..at], &pair[at + 1..]));
         let (key, value) =
             parts.filter(|(_, value)| outside_brackets(value, '=').is_none()).ok_or_else(|| {
+                // The value can be a password.
+                let pair =
+                    pair.split_once('=').map_or_else(|| pair.to_owned(), |(key, _)| format!("{key}=…"));
                 Failure::Usage(format!(
                     "--add-config {pair}: expected KEY=VALUE, or KEY=[VALUE,VALUE] for a value with commas"
                 ))
@@ -97,7 +100,7 @@ mod tests {
             ["SCRAM-SHA-256:iterations=8192,password=pw"]
         );
         assert!(parse("a").is_err());
-        assert!(parse("a=b=c").is_err());
+        assert!(!parse("a=password=s3cret").unwrap_err().to_string().contains("s3cret"));
     }
 
     #[test]

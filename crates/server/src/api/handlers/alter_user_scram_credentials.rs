@@ -59,9 +59,23 @@ async fn alter(
     let passwords = context.broker.logins.granted.get().cloned().unwrap_or_default();
     let decided = context.broker.metadata.ask(move |context| {
         let Decision { records, reply } = credentials::alter(context, &changes, &passwords);
-        Decision { reply: (reply, records.clone(), changes), records }
+        // Users who lack the credential to delete, but have the other.
+        let stored = &context.image.security;
+        let missed = changes.iter().filter(|change| {
+            change.new.is_none()
+                && stored.credential(change.mechanism, &change.user).is_none()
+                && stored.credentials_of(&change.user).next().is_some()
+        });
+        let missed: Vec<_> = missed.map(|change| change.user.clone()).collect();
+        Decision { reply: (reply, records.clone(), changes, missed), records }
     });
-    let (results, records, changes) = decided.await?;
+    let (results, records, changes, missed) = decided.await?;
+    for user in missed {
+        klamm_base::warn!(
+            ?user,
+            "the SCRAM credential to delete does not exist, but that of the other mechanism does"
+        );
+    }
     let name = |code| Hash::from_code(code).map(|hash| Mechanism::Scram(hash).name());
     for record in &records {
         if let Record::UserScramCredential(set) = record {

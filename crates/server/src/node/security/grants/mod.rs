@@ -131,7 +131,17 @@ impl Changes {
             && !self.stale_acls.iter().any(|acl| acls.contains(acl))
     }
 
-    fn log_removals(&self) {
+    /// `named` are the sorted items of this node's options at its last start.
+    fn log(&self, named: &[Item]) {
+        for acl in self
+            .new_acls
+            .iter()
+            .cloned()
+            .map(Acl::from)
+            .filter(|acl| named.binary_search(&Item::acl(acl)).is_ok())
+        {
+            klamm_base::warn!(acl = ?describe(&acl), "restored a deleted ACL that --allow names: drop it there to revoke it");
+        }
         for acl in &self.stale_acls {
             klamm_base::info!(acl = ?describe(acl), "removed ACL that --allow no longer names");
         }
@@ -199,6 +209,7 @@ async fn apply(handles: &BrokerHandles, grants: &Grants) -> Result<(), ConfigErr
     if !changes.new_acls.is_empty() {
         retry(clock, timeout_ms, || requests::check_authorizer(handles, timeout_ms)).await?;
     }
+    let named = claims.own();
     changes.announce(&mut claims);
     let announced = claims.take_changes();
     retry(clock, timeout_ms, || requests::alter_state(handles, &announced, timeout_ms)).await?;
@@ -214,7 +225,7 @@ async fn apply(handles: &BrokerHandles, grants: &Grants) -> Result<(), ConfigErr
     users::store(handles, &grants.users, timeout_ms).await?;
     retry(clock, timeout_ms, || requests::create_acls(handles, &changes.new_acls, timeout_ms)).await?;
     wait_until(handles, timeout_ms, |image| changes.are_in(image)).await?;
-    changes.log_removals();
+    changes.log(&named);
     let after = handles.metadata.image();
     grants.settle(&mut claims, &changes, &after);
     let settled = claims.take_changes();

@@ -42,7 +42,6 @@ pub(super) async fn store(
     if starts.is_empty() {
         return Ok(());
     }
-    let mut applied: Vec<_> = starts.iter().flat_map(Start::applied).collect();
     let announced = starts.iter().filter_map(Start::given).collect();
     store_keys(handles, announced, timeout_ms).await?;
     let before = handles.metadata.image();
@@ -58,12 +57,13 @@ pub(super) async fn store(
         before.security.credential(*mechanism, user) != image.security.credential(*mechanism, user)
     };
     wait_until(handles, timeout_ms, |image| changes.iter().all(|change| shows(image, change))).await?;
-    outcomes.iter().for_each(|(user, outcome)| log(user, *outcome));
     let after = handles.metadata.image();
-    let claims = Claims::of(&after, node);
-    applied.extend(
-        starts.iter().filter_map(|start| start.unrecorded(&History::of(&after, &claims, start.user()))),
-    );
+    let (claims, mut applied) = (Claims::of(&after, node), Vec::new());
+    for (start, outcome) in starts.iter().zip(outcomes) {
+        log(start.user(), outcome);
+        applied.extend(start.unrecorded(&History::of(&after, &claims, start.user())));
+        applied.extend(start.applied(outcome));
+    }
     store_keys(handles, applied, timeout_ms).await
 }
 
@@ -105,16 +105,12 @@ fn begin(image: &Image, node: NodeId, directory: Uuid, given: &[(String, String)
     starts.collect()
 }
 
-fn decide(
-    image: &Image,
-    node: NodeId,
-    starts: &[Start<Cached>],
-) -> (Vec<CredentialChange>, Vec<(String, Outcome)>) {
+fn decide(image: &Image, node: NodeId, starts: &[Start<Cached>]) -> (Vec<CredentialChange>, Vec<Outcome>) {
     let (claims, mut changes, mut outcomes) = (Claims::of(image, node), Vec::new(), Vec::new());
     for start in starts {
         let (own, outcome) = start.changes(image, &History::of(image, &claims, start.user()));
         changes.extend(own);
-        outcomes.push((start.user().to_owned(), outcome));
+        outcomes.push(outcome);
     }
     (changes, outcomes)
 }
