@@ -152,7 +152,7 @@ async fn run_until_stopped(broker: Broker, service: &Service, stopping: &Cancell
             broker.shutdown().await;
         }
         error = broker.broken() => {
-            tracing::error!(target: LOG_TARGET, %error, "store failed, exiting");
+            tracing::error!(target: LOG_TARGET, %error, "the data directory is no longer usable, exiting");
             end(STORE_BROKEN);
         }
     }
