@@ -49,7 +49,10 @@ groups:
         expr: |
           sum by (job, namespace) (
             kafka_controller_kafkacontroller_activecontrollercount
-              unless on (job, instance) kafka_server_raftmetrics_current_state{current_state="observer"}
+              unless on (job, instance) (
+                kafka_server_raftmetrics_current_state{current_state="observer"}
+                  unless on (job, instance) kafka_server_raftmetrics_current_leader < 0
+              )
           ) != 1
         for: 1m
         labels: { severity: critical }

@@ -229,7 +229,7 @@ fn add_admin_ports(node_commands: &mut [NodeCommand], address: &str) -> Result<(
 fn add_default_admin_ports(
     node_commands: &mut [NodeCommand],
     first: u16,
-    kafka_ports: &[u16],
+    reserved: &[u16],
 ) -> Vec<UdpSocket> {
     let mut claims = Vec::new();
     for plan in node_commands.iter_mut().skip(1) {
@@ -238,7 +238,7 @@ fn add_default_admin_ports(
             TcpListener::bind((host, port)).is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
         };
         let claim = UdpSocket::bind((HOST, port)).ok();
-        let claim = claim.filter(|_| !kafka_ports.contains(&port) && !is_taken(HOST) && !is_taken("::1"));
+        let claim = claim.filter(|_| !reserved.contains(&port) && !is_taken(HOST) && !is_taken("::1"));
         if claim.is_none() {
             klamm_base::warn!(
                 "port {port} is in use, so node {id} serves HTTP on a free port: set --admin-listen for stable ones"
@@ -311,7 +311,12 @@ impl Arguments {
         let _claims = match admin.filter(|address| !address.is_empty()) {
             Some(address) => add_admin_ports(&mut node_commands, address).map(|()| Vec::new())?,
             None if cluster.port == 0 => Vec::new(),
-            None => add_default_admin_ports(&mut node_commands, ADMIN_PORT, &ports),
+            None => {
+                let registry = self.node.schema_registry(environment)?.into_iter();
+                let registries = registry.flat_map(|(_, first)| (first..=u16::MAX).take(ports.len()));
+                let reserved: Vec<_> = ports.iter().copied().chain(registries).collect();
+                add_default_admin_ports(&mut node_commands, ADMIN_PORT, &reserved)
+            }
         };
         self.node.console(environment)?;
         // Invalid settings are reported once, before any node runs.

@@ -60,7 +60,8 @@ impl Run for Doctor {
         let mut options =
             PeerOptions::new(&config.client_id, Clock::system()).with_security(&config.security);
         options.connect_timeout_ms = PATIENCE_MS;
-        let (mut problems, mut reports) = (Vec::new(), Reports::default());
+        let (mut problems, mut reports) =
+            (Vec::new(), Reports { is_strict: self.strict, ..Reports::default() });
         for address in self.address.unwrap_or(self.bootstrap_server).split(',') {
             let (host, port) = parse_host_port(klamm_client::cluster::without_protocol(address.trim()))?;
             if host.is_empty() || port == 0 {
@@ -81,9 +82,14 @@ impl Run for Doctor {
                 "The nodes' own problems were not checked: that needs DESCRIBE on the cluster."
             )?;
         }
+        if self.strict && reports.are_missing {
+            writeln!(
+                output,
+                "The nodes' own problems were not checked: Apache Kafka and older versions do not report them."
+            )?;
+        }
         // Scripts wait for the exit code 0, which a lasting warning must not withhold.
-        let is_flawed = reports.are_denied || !reports.problems.is_empty();
-        if !problems.is_empty() || (self.strict && is_flawed) {
+        if !problems.is_empty() || (self.strict && reports.are_flawed()) {
             Err(Failure::Reported(FAILED))
         } else {
             Ok(())
@@ -96,11 +102,19 @@ impl Run for Doctor {
 struct Reports {
     problems: Vec<Problem>,
     are_denied: bool,
+    are_missing: bool,
+    is_strict: bool,
 }
 
 impl Reports {
+    fn are_flawed(&self) -> bool {
+        !self.problems.is_empty() || self.is_strict && (self.are_denied || self.are_missing)
+    }
+
     fn add(&mut self, node: NodeId, report: Result<Option<Report>, String>) {
-        let report = report.map(Option::unwrap_or_default).unwrap_or_else(|error| {
+        let report = report.map(Option::unwrap_or_default);
+        self.are_missing |= report.as_ref().is_ok_and(|report| report.sees_cluster.is_none());
+        let report = report.unwrap_or_else(|error| {
             let (cause, fix) = (format!("It sends no report: {error}."), "Look at its log.".to_owned());
             Report {
                 problems: vec![klamm_activity::Problem { is_critical: false, cause, fix }],
@@ -186,7 +200,7 @@ async fn examine(
     if problems.is_empty() {
         let ids = join(brokers.iter().map(|broker| broker.node_id.0), ", ");
         let cluster = first.metadata.cluster_id.as_deref().unwrap_or_default();
-        let start = if reports.problems.is_empty() { "All is well: clients" } else { "Clients" };
+        let start = if reports.are_flawed() { "Clients" } else { "All is well: clients" };
         writeln!(output, "{start} reach every broker of cluster {cluster} ({ids}).")?;
     }
     Ok(problems)
@@ -401,6 +415,17 @@ mod tests {
     use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 
     use super::*;
+
+    #[test]
+    fn a_strict_check_fails_unless_every_node_has_reported() {
+        for (sees_cluster, is_strict, is_flawed) in
+            [(None, true, true), (Some(false), true, true), (Some(true), true, false), (None, false, false)]
+        {
+            let mut reports = Reports { is_strict, ..Reports::default() };
+            reports.add(1, Ok(Some(Report { sees_cluster, ..Report::default() })));
+            assert_eq!(reports.are_flawed(), is_flawed, "{sees_cluster:?}");
+        }
+    }
 
     #[test]
     fn partitions_without_a_leader_or_with_missing_replicas_are_problems() {

@@ -91,9 +91,17 @@ fn of_node(context: &Context, query: &Query) -> Report {
         let sees = |kind, name: &str| context.may_silently(Operation::Describe, kind, name);
         report.problems = problems::of_node(broker, &sees).into_iter().map(|found| found.problem).collect();
         if query.diagnosis {
-            let found =
-                problems::of_cluster(broker, &sees).into_iter().filter(|found| !found.kind.is_in_metadata());
+            let found = problems::of_cluster(broker, &sees);
+            let all = problems::of_cluster(broker, &|_, _| true).len()
+                + problems::of_node(broker, &|_, _| true).len();
+            let are_hidden = found.len() + report.problems.len() < all;
+            let found = found.into_iter().filter(|found| !found.kind.is_in_metadata());
             report.cluster_problems = found.map(|found| found.problem).collect();
+            report.cluster_problems.extend(are_hidden.then(|| klamm_activity::Problem {
+                is_critical: false,
+                cause: "Topics or groups that this user may not describe have problems.".to_owned(),
+                fix: "Run this command as an administrator.".to_owned(),
+            }));
         }
         report.backup_ms = broker.metadata.image().last_backup_ms();
         report.uncopied_ms = broker.remote.get().and_then(|remote| remote.uncopied_ms().into_values().max());

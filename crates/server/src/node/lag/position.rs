@@ -41,7 +41,7 @@ pub(super) struct Position {
     timestamp: Option<TimestampMs>,
     /// Time until which that record is not read again.
     settled_until_ms: Option<MonotonicMs>,
-    /// Last measured age, which stands in after a commit until it is this position's turn.
+    /// Last measured age, which stands in after progress until it is this position's turn.
     last_age_ms: Option<i64>,
     /// Time of its last turn.
     pub(super) searched_ms: Option<MonotonicMs>,
@@ -54,6 +54,7 @@ impl Position {
     pub(super) fn observe(&mut self, committed: Offset, end: Option<Offset>, is_subscribed: bool, now: Now) {
         let is_truncated = end.zip(self.end).is_some_and(|(end, (before, _))| end < before);
         if committed != self.committed || is_truncated {
+            self.last_age_ms = self.last_age_ms.filter(|_| committed > self.committed);
             (self.committed, self.next) = (committed, committed);
             (self.timestamp, self.settled_until_ms, self.waiting_since_ms) = (None, None, None);
         }
@@ -72,7 +73,7 @@ impl Position {
     }
 
     fn keep_age(&mut self, now: Now) {
-        self.last_age_ms = self.lag(now).and_then(|lag| lag.ms);
+        self.last_age_ms = self.lag(now).and_then(|lag| lag.ms).filter(|_| self.is_behind(now));
     }
 
     pub(super) fn needs_search(&self, now: Now) -> bool {
@@ -149,6 +150,15 @@ mod tests {
         assert_eq!(observe(position, 6, 80, 999), (Some(0), false), "only markers follow");
         assert!(observe(position, 6, 81, 1_000).1);
         assert_eq!(position.lag(at(1_031)), None, "the end offset is too old");
+    }
+
+    #[test]
+    fn no_age_stands_in_after_a_rewind_or_after_catching_up() {
+        let position = &mut Position::default();
+        assert_eq!(observe(position, 9, 9, 10), (Some(0), false));
+        assert_eq!(observe(position, 9, 20, 20), (None, true));
+        position.searched(NextRecord::Dated(19_000), at(20));
+        assert_eq!(observe(position, 0, 20, 30), (None, true));
     }
 
     #[test]

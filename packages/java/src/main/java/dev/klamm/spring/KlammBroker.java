@@ -154,7 +154,7 @@ public class KlammBroker implements EmbeddedKafkaBroker {
     /** Returns the keys that hold unless the test sets them. */
     protected Map<String, Object> defaults() {
         int replicas = Math.min(3, count);
-        return new LinkedHashMap<>(Map.of("num.partitions", partitions, "group.initial.rebalance.delay.ms", 0,
+        return new LinkedHashMap<>(Map.of("num.partitions", partitions, "group.initial.rebalance.delay.ms", 0, "default.replication.factor", 1,
             "offsets.topic.replication.factor", replicas, "transaction.state.log.replication.factor", replicas));
     }
 
