@@ -35,8 +35,6 @@ pub enum Reason {
     TieringDisabled,
     /// A remote segment is not part of the log: it is below the log start, diverged, or was never completed.
     Unreferenced,
-    /// The data directory is an earlier copy, and another replica leads the partition.
-    RolledBack,
 }
 
 impl Reason {
@@ -56,7 +54,6 @@ impl Reason {
             Self::Tiered => "tiered",
             Self::TieringDisabled => "tiering_disabled",
             Self::Unreferenced => "unreferenced",
-            Self::RolledBack => "rolled_back",
         }
     }
 }

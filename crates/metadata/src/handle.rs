@@ -27,7 +27,7 @@ use super::image::{Delta, Endpoint, Image};
 use super::loader::Loader;
 use super::own_epoch::OwnEpoch;
 use super::publisher::{ImageListener, Publisher, ReplicaListener, TopicConfigs};
-use super::rollback::{Opened, Rollback};
+use super::rollback::Opened;
 use super::snapshot::Due;
 use super::start::{BootState, Node, log_config, quorum_config};
 use super::status::{Counters, Status};
@@ -258,7 +258,7 @@ impl Metadata {
                 incarnation_id: registration.incarnation_id,
                 logs: Arc::clone(&options.logs),
                 replicas: options.replicas.clone(),
-                rollback: Arc::new(Mutex::new(if leads_alone { Rollback::Done } else { unchecked })),
+                rollback: Arc::new(Mutex::new(unchecked.filter(|_| !leads_alone))),
                 has_registered: Arc::default(),
             },
             settings: settings.clone(),
@@ -676,12 +676,10 @@ where
 }
 
 /// Has to precede [`open_quorum`], after which the metadata log grows.
-fn rollback_check(options: &MetadataOptions, boot: &BootState) -> Rollback {
-    if options.replicas.is_none() {
-        return Rollback::Done;
-    }
+fn rollback_check(options: &MetadataOptions, boot: &BootState) -> Option<Opened> {
+    options.replicas.as_ref()?;
     let log = options.logs.get(CLUSTER_METADATA_TOPIC_ID, 0);
-    Rollback::Unchecked(Opened {
+    Some(Opened {
         directory_id: options.store.properties().directory_id,
         // An empty log is that of a new or imported directory, and proves nothing.
         log_end: log.map(|log| log.offsets().log_end).filter(|end| *end > 0).unwrap_or(Offset::MAX),

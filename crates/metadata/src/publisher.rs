@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use super::image::{ConfigResource, Delta, Image, PartitionImage, ResourceType, TopicImage, may_be_tiered};
 use super::own_epoch::OwnEpoch;
-use super::rollback::Rollback;
+use super::rollback::Opened;
 use klamm_base::error::StorageError;
 use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, NodeId};
 use klamm_config::dynamic::is_state;
@@ -47,7 +47,8 @@ pub(crate) struct Publisher {
     pub logs: Arc<LogManager>,
     /// Fetchers of this broker's followers; `None` if the node is only a controller.
     pub replicas: Option<Arc<dyn ReplicaListener>>,
-    pub rollback: Arc<Mutex<Rollback>>,
+    /// The pending check for a rollback. The only voter has none, as its metadata is as old as its replicas.
+    pub rollback: Arc<Mutex<Option<Opened>>>,
     /// True once the logs were checked against an image with the registration of this process.
     pub has_registered: Arc<AtomicBool>,
 }
@@ -112,7 +113,9 @@ impl Publisher {
             }
             self.has_registered.store(true, Ordering::Relaxed);
         }
-        self.rollback.lock().advance(self, image, &configs)?;
+        if let Some(opened) = self.rollback.lock().take() {
+            opened.check(self, image);
+        }
         for topic in topics.iter().filter_map(|id| image.topics.by_id(*id)) {
             self.create_missing(topic, &configs)?;
             for (number, partition) in self.own(topic) {

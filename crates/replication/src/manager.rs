@@ -93,8 +93,6 @@ impl State {
 struct Assignment {
     leader: NodeId,
     leader_epoch: LeaderEpoch,
-    /// True while the leader recovers. The log of a rolled-back directory may be replaced when that ends.
-    recovering: bool,
     fetcher: FetcherKey,
 }
 
@@ -258,12 +256,7 @@ impl ReplicaManager {
             });
             let leader_epoch = partition.leader_epoch;
             fetcher.add(TopicIdPartition { topic_id: topic.id, partition: number }, log, leader_epoch);
-            let assignment = Assignment {
-                leader: partition.leader,
-                leader_epoch,
-                recovering: partition.recovering,
-                fetcher: key,
-            };
+            let assignment = Assignment { leader: partition.leader, leader_epoch, fetcher: key };
             state.followed.entry(topic.id).or_default().insert(number, assignment);
         }
         if is_unreachable {
@@ -302,7 +295,6 @@ impl ReplicaListener for ReplicaManager {
                     self.follows(partition)
                         && (partition.leader, partition.leader_epoch)
                             == (assignment.leader, assignment.leader_epoch)
-                        && partition.recovering == assignment.recovering
                 });
                 if !stays && let Some(fetcher) = fetchers.get(&assignment.fetcher) {
                     fetcher.remove(TopicIdPartition { topic_id: *topic_id, partition: *number });

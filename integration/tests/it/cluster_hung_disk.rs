@@ -51,3 +51,30 @@ fn a_broker_whose_disk_hangs_gives_up_its_roles_and_its_clients() {
         assert!(cluster.routes_to([hung]).brokers().is_some());
     });
 }
+
+#[test]
+fn brokers_whose_disks_all_hang_keep_their_clients() {
+    let mut cluster = Cluster::prepare(Layout::three(Kind::Klamm, Voters::Fixed).quick());
+    cluster.nodes.iter_mut().for_each(|node| node.faults = Some(Faults::new()));
+    cluster.launch_all(3);
+    cluster.routes().create_topic(TOPIC, 3, 3, &[]);
+    let shape = Shape { topic: TOPIC.into(), partitions: 3, batch_records: 5, value_bytes: 100 };
+    let load = Load { shape, writers: 1, pace: Duration::from_millis(20) };
+    under_load(&mut cluster, &load, |cluster, progress| {
+        progress.await_batches(cluster, 3);
+        let mut disks = [1, 2, 3].map(|id| {
+            let mut disk = cluster.node_mut(id).faults.take().expect("an injector");
+            disk.hang("write,sync", &format!("{}/*", cluster.node(id).data().display()));
+            disk
+        });
+        let hung = cluster.until("a node to name its disk", |cluster| {
+            (1..=3).find(|id| {
+                http::call("GET", &format!("{}/readyz", cluster.node(*id).admin_url()), None)
+                    .is_ok_and(|answer| answer.body.contains("disk is not responding"))
+            })
+        });
+        cluster.until("its response", |cluster| cluster.routes_to([hung]).brokers());
+        disks.iter_mut().for_each(Faults::clear);
+        cluster.await_in_sync(TOPIC);
+    });
+}

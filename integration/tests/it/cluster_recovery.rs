@@ -190,20 +190,21 @@ fn a_volume_that_is_mounted_again_does_not_revive_a_key() {
 }
 
 #[test]
-fn a_rolled_back_disk_does_not_revive_a_key() {
-    revives_no_key(|cluster, replicas| {
-        if replicas.contains(&3) {
-            remount(cluster, 3);
-        } else {
-            let data = cluster.node(3).data();
-            assert_eq!(
-                shell(&format!("cp -r {} {}", data.display(), data.with_extension("unmounted").display())),
-                ""
-            );
-            cluster.launch(3);
-            cluster.await_in_sync("t");
-        }
-    });
+fn a_rolled_back_disk_is_reported() {
+    let cluster = &mut two_replicas("");
+    fill(cluster, "t", 0, 0);
+    cluster.terminate(3);
+    let data = cluster.node(3).data();
+    assert_eq!(
+        shell(&format!("cp -r {} {}", data.display(), data.with_extension("unmounted").display())),
+        ""
+    );
+    cluster.launch(3);
+    cluster.await_in_sync("t");
+    remount(cluster, 3);
+    cluster.launch(3);
+    logged(cluster, 3, "rolled back to an earlier copy");
+    cluster.await_in_sync("t");
 }
 
 #[test]

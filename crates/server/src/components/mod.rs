@@ -161,6 +161,7 @@ async fn open_in_order(
         schemas: Schemas::default(),
         is_seeding: false.into(),
         is_hung: Default::default(),
+        is_withdrawn: Default::default(),
         caught_up: SetOnce::new(),
         stopping,
     });

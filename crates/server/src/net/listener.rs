@@ -65,7 +65,7 @@ async fn accept_all(
     if listener.kind == ListenerKind::Broker {
         broker.caught_up.wait().await;
     }
-    let mut is_hung = broker.is_hung.subscribe();
+    let mut is_withdrawn = broker.is_withdrawn.subscribe();
     loop {
         let options = NetOptions { stopping: options.stopping.child_token(), ..options.clone() };
         let serving = async {
@@ -74,7 +74,7 @@ async fn accept_all(
                 accept(stream, peer, counts.opened(), &listener, &broker, &options).await;
             }
         };
-        run_until(serving, &mut is_hung, true).await;
+        run_until(serving, &mut is_withdrawn, true).await;
         // A closed connection is the one signal on which every client asks another node for the metadata.
         options.stopping.cancel();
         let refusing = async {
@@ -82,7 +82,7 @@ async fn accept_all(
                 drop(sockets.accept().await);
             }
         };
-        run_until(refusing, &mut is_hung, false).await;
+        run_until(refusing, &mut is_withdrawn, false).await;
     }
 }
 

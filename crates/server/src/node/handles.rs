@@ -95,8 +95,10 @@ pub struct BrokerHandles {
     pub schemas: Schemas,
     /// True until the seed of the start is applied.
     pub is_seeding: AtomicBool,
-    /// True while the disk hangs and other nodes can take over. The listeners then close all connections.
+    /// True while the disk hangs and other nodes can take over. The broker then asks to be fenced.
     pub(crate) is_hung: watch::Sender<bool>,
+    /// True once they have taken over, until the disk responds. The listeners then close all connections.
+    pub(crate) is_withdrawn: watch::Sender<bool>,
     /// Checkpoints of running backups.
     pub(crate) backups: Box<dyn BackupService>,
     /// Rules of a test about requests; `None` outside of the lab.

@@ -183,6 +183,12 @@ fn of_logs(broker: &BrokerHandles, problems: &mut Vec<Finding>) {
     }
 }
 
+fn has_lost_vote(broker: &BrokerHandles) -> bool {
+    let metadata = &broker.metadata;
+    let voter = metadata.quorum().stored_voters().and_then(|voters| Some(voters.0.get(&broker.node_id)?.key));
+    voter.is_some_and(|key| !key.directory_id.is_nil() && key.directory_id != metadata.directory_id())
+}
+
 fn of_membership(broker: &BrokerHandles, problems: &mut Vec<Finding>) {
     let progress = broker.activity.progress.get().and_then(Weak::upgrade);
     // The store's own problem is listed already.
@@ -200,6 +206,12 @@ fn of_membership(broker: &BrokerHandles, problems: &mut Vec<Finding>) {
         problems.push(
             Kind::NotVoter
                 .found(cause, "If that lasts, check that the other nodes reach its advertised address."),
+        );
+    } else if has_lost_vote(broker) {
+        let cause =
+            "Another data directory has this node's vote, so the quorum survives fewer failures.".to_owned();
+        problems.push(
+            Kind::NotVoter.found(cause, "Restart this node with --join and the address of another one."),
         );
     }
     let failed = broker.replicas.followers().failed;

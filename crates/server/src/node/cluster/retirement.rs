@@ -35,7 +35,7 @@ pub fn check(directory: &Path) -> Result<(), StorageError> {
 fn refusal(directory: &Path, cause: &str) -> StorageError {
     let problem = format!(
         "has retired, and keeps its data: {cause}. Disable this node. To use this directory instead, stop the other \
-         node, and delete {}",
+         node, delete {}, and start with --join unless the quorum is static",
         directory.join(FILE).display()
     );
     StorageError::Mismatch { directory: directory.to_owned(), problem }
