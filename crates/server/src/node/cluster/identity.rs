@@ -121,12 +121,13 @@ impl BrokerHandles {
 
     fn refuse_clients(&self, cause: &str) {
         let conflict = format!("this node is in the cluster {}, but {cause}", self.cluster_id);
-        if self.identity_conflict().is_none() {
+        let is_first = self.identity_conflict().is_none();
+        self.note_start(self.is_new());
+        self.identity.conflict.lock().clone_from(&conflict);
+        self.identity.until_ms.store((self.clock.monotonic_ms() + CALLED_MS).get(), Ordering::Release);
+        if is_first {
             klamm_base::error!(reason = conflict, "refusing clients");
         }
-        self.note_start(self.is_new());
-        *self.identity.conflict.lock() = conflict;
-        self.identity.until_ms.store((self.clock.monotonic_ms() + CALLED_MS).get(), Ordering::Release);
     }
 
     /// Why clients are refused, with the fix. They expect the other cluster, and find it at their next bootstrap server.
