@@ -6,7 +6,7 @@
 //! | `applied.<node>` | the same | that node, afterwards |
 //! | `upgraded.<node>` | the same, at its first start after a release that recorded no ended credentials | that node, once |
 //! | `directory.<node>` | the id of its data directory | that node, afterwards |
-//! | `removed` | `true` if the latest edit of any node's options removed the user | that node, afterwards |
+//! | `removed` | `true` if a start has removed the user, and none has named it since | that node, afterwards |
 //! | `ended` | [`History::reversible`], and the verifiers of the latest credentials that were replaced or deleted | the controller, or under one of an earlier release the node that ended them |
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -22,6 +22,8 @@ pub enum Outcome {
     Removed,
     /// The options of a rebuilt node lack a user whom other members name.
     Kept,
+    /// The API has created the user again, after another node had removed it.
+    Recreated,
     /// The options have a password that a later change has replaced or removed.
     Outdated,
     /// The password of the options works with one mechanism, and another password with the other.
@@ -69,9 +71,9 @@ impl<P: Password> Start<P> {
 
     /// The keys to store after the changes.
     pub fn applied(&self, outcome: Outcome) -> Vec<Entry> {
-        let mut entries = Vec::new();
+        let is_removed = self.password.is_none() && outcome != Outcome::Kept;
+        let mut entries = Vec::from_iter(self.before.removed_entry(is_removed));
         if !self.is_recorded() {
-            entries.extend(self.before.removed_entry(self.password.is_none() && outcome != Outcome::Kept));
             entries.extend(self.before.applied_entries(self.node, &self.options));
         }
         entries.extend(self.is_new().then(|| self.before.directory_entry(self.node, self.directory)));
@@ -92,8 +94,8 @@ impl<P: Password> Start<P> {
             |hash: Hash, new| CredentialChange { user: history.user.clone(), mechanism: hash.code(), new };
         let Some(password) = &self.password else {
             // Another node has carried out the removal, so the API has created any present credential later.
-            if history.is_removed && !history.has_granted_credential() {
-                return (Vec::new(), Outcome::Unchanged);
+            if history.is_removed && !stored.is_empty() && !history.has_granted_credential() {
+                return (Vec::new(), Outcome::Recreated);
             }
             let is_rebuilt = self.is_new() && self.before.directories.contains_key(&self.node);
             let is_named =

@@ -215,7 +215,7 @@ struct Operator {
     known: BTreeSet<char>,
     /// Those of them that have worked since the last request to the API.
     reversible: BTreeSet<char>,
-    /// True if the latest edit dropped the user.
+    /// True if a start has dropped the user, and none has named it since.
     is_removed: bool,
     logins: Logins,
 }
@@ -244,6 +244,7 @@ impl Operator {
                         self.reversible.extend(password);
                     }
                 }
+                self.is_removed &= password.is_none();
                 let is_outdated = password.is_some() && !self.logins.contains(&password);
                 assert_eq!(world.start(node, password) == Outcome::Outdated, is_outdated);
             }

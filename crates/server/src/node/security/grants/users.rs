@@ -128,6 +128,11 @@ fn log(user: &str, outcome: Outcome) {
             "kept a user that --user does not name, as this node has a new disk and other nodes name the user: add it here, or \
              drop it on the other nodes"
         ),
+        Outcome::Recreated => klamm_base::warn!(
+            ?user,
+            "kept a user that --user no longer names, as kafka-configs has created it after another node removed it: \
+             kafka-configs removes it"
+        ),
         Outcome::Mixed => klamm_base::warn!(
             ?user,
             "the two SCRAM mechanisms have different passwords, and that of --user or --users-file is one of them: set the \
