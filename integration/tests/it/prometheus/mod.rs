@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use integration::{Klamm, until};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 /// Shorter than in `grafana/prometheus.yml`, so that rates can be computed soon. Prometheus also limits a scrape to it.
@@ -350,41 +350,38 @@ const FIRES: &[(&str, &[(&str, &str)])] = &[
     ("KlammAclsNotEnforced", &[("kafka_server_authorizer_dry_run{instance=\"a\"}", "1x30")]),
 ];
 
-/// Input for `promtool test rules`: half an hour of the series in [`FIRES`].
-fn rules_test() -> String {
-    let series = |fired: &[(&str, &str)]| -> String {
-        fired
-            .iter()
-            .map(|(series, values)| format!("      - {{ series: '{series}', values: '{values}' }}\n"))
-            .collect()
-    };
-    let tests = FIRES.iter().map(|(alert, fired)| {
-        format!(
-            "  - interval: 1m\n    input_series:\n{}    promql_expr_test:\n      \
-             - {{ expr: 'count(ALERTS{{alertname=\"{alert}\",alertstate=\"firing\"}})', eval_time: 28m, \
-             exp_samples: [{{ labels: '{{}}', value: 1 }}] }}\n",
-            series(fired)
-        )
-    });
-    format!("rule_files: [alerts.yml]\nevaluation_interval: 1m\ntests:\n{}", tests.collect::<String>())
+/// The shipped alert rules.
+pub(crate) fn rules() -> String {
+    fs::read_to_string(grafana().join("alerts.yml")).expect("alerts.yml")
+}
+
+/// Runs these test groups of `promtool test rules`, which evaluates the rules once per simulated minute.
+pub(crate) fn test_rules(groups: &[Value]) -> Result<(), String> {
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    let test =
+        json!({"rule_files": [grafana().join("alerts.yml")], "evaluation_interval": "1m", "tests": groups});
+    fs::write(&file, test.to_string()).expect("the file is ours");
+    let test =
+        Command::new("promtool").args(["test", "rules"]).arg(file.path()).output().expect("promtool runs");
+    if test.status.success() {
+        Ok(())
+    } else {
+        Err(String::from_utf8_lossy(&[test.stdout, test.stderr].concat()).into_owned())
+    }
 }
 
 #[test]
 fn every_alert_fires_when_it_should() {
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let rules = fs::read_to_string(grafana().join("alerts.yml")).expect("alerts.yml");
+    let rules = rules();
     let alerts: BTreeSet<&str> =
         rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
     assert_eq!(alerts, FIRES.iter().map(|(alert, _)| *alert).collect(), "each alert has its case");
-    fs::write(directory.path().join("alerts.yml"), rules).expect("the directory is ours");
-    fs::write(directory.path().join("test.yml"), rules_test()).expect("the directory is ours");
-    let test =
-        Command::new("promtool").args(["test", "rules", "test.yml"]).current_dir(directory.path()).output();
-    let test = test.expect("promtool runs");
-    assert!(
-        test.status.success(),
-        "{}{}",
-        String::from_utf8_lossy(&test.stdout),
-        String::from_utf8_lossy(&test.stderr)
-    );
+    let groups = FIRES.iter().map(|(alert, fired)| {
+        let series =
+            Vec::from_iter(fired.iter().map(|(series, values)| json!({"series": series, "values": values})));
+        let count = format!(r#"count(ALERTS{{alertname="{alert}",alertstate="firing"}})"#);
+        let test = json!({"expr": count, "eval_time": "28m", "exp_samples": [{"labels": "{}", "value": 1}]});
+        json!({"interval": "1m", "input_series": series, "promql_expr_test": [test]})
+    });
+    test_rules(&Vec::from_iter(groups)).unwrap_or_else(|output| panic!("{output}"));
 }
