@@ -180,8 +180,9 @@ sweep: setup-core test-build ## Inject a kill, EIO and ENOSPC at every file oper
 
 .PHONY: lifetime
 lifetime: setup-core test-build ## Age random clusters under faults and maintenance for MINUTES=10, JOBS=4 at once. SEED=7 [STEPS=1,4] [SHORTEN=1] replays one
+	@scripts/setup-test.sh promtool
 	KLAMM_LIFETIME_MINUTES=$(if $(and $(SEED),$(filter file,$(origin MINUTES))),0,$(MINUTES)) KLAMM_SEED=$(SEED) KLAMM_LIFETIME_JOBS=$(or $(JOBS),4) \
-	  KLAMM_LIFETIME_STEPS=$(STEPS) KLAMM_LIFETIME_SHORTEN=$(SHORTEN) $(LONG_RUNNER) 'it::lifetime::random*'
+	  KLAMM_LIFETIME_STEPS=$(STEPS) KLAMM_LIFETIME_FAULTS=$(FAULTS) KLAMM_LIFETIME_SHORTEN=$(SHORTEN) $(LONG_RUNNER) 'it::lifetime::random*'
 
 .PHONY: torture
 torture: setup-core test-build ## Inject faults into a cluster under load for MINUTES=10 and check every acknowledged record. KLAMM_SEED=7 repeats the faults of a run

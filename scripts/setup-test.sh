@@ -2,6 +2,7 @@
 # setup-test.sh [STEP…]   The installer of the tests. Without arguments it runs all steps:
 #   core        checks the machine, and installs all that `make test` needs
 #   system      checks the prerequisites of `make test-all`, and installs its packages with apt
+#   promtool    the part of `system` that `make lifetime` needs
 #   ecosystem   after `system`: installs pinned clients and frameworks into the cache, each with the `setup` script of its folder
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -49,6 +50,8 @@ core() {
 # Debian 13 and Ubuntu 24.04 renamed libraries for their 64-bit time_t.
 library_package() { if apt-cache show "$1t64" 2>/dev/null | grep '^Package:' >/dev/null; then echo "$1t64"; else echo "$1"; fi; }
 
+install_prometheus() { command -v prometheus >/dev/null || unpack_packages prometheus prometheus; }
+
 system() {
   local problems="" libraries=() library
   node -e 'const [major, minor] = process.versions.node.split("."); process.exit(major * 1000 + +minor < 20011 ? 1 : 0)' 2>/dev/null &&
@@ -62,7 +65,7 @@ system() {
     protobuf-compiler:protoc libprotobuf-dev:/usr/include/google/protobuf/timestamp.proto \
     pkg-config zlib1g-dev:/usr/include/zlib.h libzstd-dev:/usr/include/zstd.h libssl-dev:/usr/include/openssl/ssl.h \
     chromium-headless-shell fonts-dejavu-core:/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf
-  command -v prometheus >/dev/null || unpack_packages prometheus prometheus
+  install_prometheus
   # A KDC with its tools, and Kerberos for kcat.
   [ ! -d "$KLAMM_CACHE/kerberos" ] || return 0
   for library in libkdb5-10 libverto1 libverto-libev1 libev4 libgssrpc4; do libraries+=("$(library_package "$library")"); done
@@ -82,7 +85,8 @@ for step in "$@"; do
   case "$step" in
     core) core ;;
     system) system ;;
+    promtool) install_prometheus ;;
     ecosystem) ecosystem ;;
-    *) fail "unknown step $step: say core, system or ecosystem." ;;
+    *) fail "unknown step $step: say core, system, promtool or ecosystem." ;;
   esac
 done

@@ -42,6 +42,8 @@ pub enum Fault {
     /// Restarted with log output that cannot be written.
     Unread(Output),
     Slow,
+    /// Writes to the disk block.
+    Hung,
     /// Killed and rebooted, without the writes that were not fsynced. Needs disk images.
     PowerCut,
     /// The volume drops out, without the writes that were not fsynced. Needs disk images.
@@ -113,6 +115,10 @@ impl Fault {
                 }
                 Self::Unread(output) => cluster.launch_to(id, output),
                 Self::Slow => cluster.set_condition(id, Condition::FlushRate, SLOW_BYTES_S),
+                Self::Hung => {
+                    let files = format!("{}/*", cluster.node(id).data().display());
+                    cluster.node_mut(id).faults.iter_mut().for_each(|disk| disk.hang("write,sync", &files));
+                }
                 Self::PowerCut => {
                     cluster.node(id).detach();
                     cluster.kill9(id);
@@ -134,7 +140,7 @@ impl Fault {
             Self::Frozen => cluster.thaw(id),
             Self::NoDescriptors => cluster.restore_descriptors(id),
             Self::Full => cluster.free_disk(id),
-            Self::Failing(_) => cluster.repair_disk(id),
+            Self::Failing(_) | Self::Hung => cluster.repair_disk(id),
             Self::Unread(_) => drop(cluster.terminate(id)),
             Self::Slow => cluster.set_condition(id, Condition::FlushRate, 0),
             Self::Detached => {

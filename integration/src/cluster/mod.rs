@@ -97,6 +97,9 @@ pub struct Layout {
     pub environment: Vec<(&'static str, String)>,
     /// Gives each node its own network namespace.
     pub isolated: bool,
+    /// Starts klamm as the manual prints it: with `--listen :PORT`, and without roles, an id or an address. Needs
+    /// isolated nodes and [`Voters::Founded`].
+    pub as_printed: bool,
     pub disks: Disks,
     pub handshake: Handshake,
 }
@@ -126,6 +129,7 @@ impl Layout {
             host: "127.0.0.1",
             environment: Vec::new(),
             isolated: false,
+            as_printed: false,
             disks: Disks::Shared,
             handshake: PLAINTEXT,
         }
@@ -159,6 +163,7 @@ impl Layout {
             host: "127.0.0.1",
             environment: Vec::new(),
             isolated: false,
+            as_printed: false,
             disks: Disks::Shared,
             handshake: PLAINTEXT,
         }
@@ -559,6 +564,20 @@ impl Cluster {
         let voters = std::mem::take(&mut self.layout.voters_at_first);
         self.wipe(id);
         self.layout.voters_at_first = voters;
+    }
+
+    /// Prepares a replacement with the same id, other ports and an empty disk, and returns the old node, whose process
+    /// lives on. Needs klamm with its own [`Disks`].
+    pub fn supersede(&mut self, id: i32) -> Node {
+        let scratch = TempDir::new_in(self.scratch()).expect("a temporary directory").keep();
+        let (layout, old) = (self.layout.clone(), self.node_mut(id));
+        let mut new = Node::new(id, old.kind, old.roles, &scratch, old.namespace.take(), &layout);
+        new.change_ports();
+        new.mount();
+        (new.faults, new.options) = (Some(Faults::new()), old.options.clone());
+        let old = std::mem::replace(old, new);
+        self.reconfigure(&[id], |layout| layout);
+        old
     }
 
     /// Adds and starts a broker-only node with the next node id.

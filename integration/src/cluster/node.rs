@@ -53,6 +53,9 @@ pub struct Node {
     pub(super) environment: Vec<(&'static str, String)>,
     /// Address for klamm's `--join`.
     pub join: Option<String>,
+    as_printed: bool,
+    /// With [`Layout::as_printed`], adds `--override node.id`.
+    pub states_id: bool,
     /// More arguments of klamm.
     pub options: Vec<String>,
     pub(super) disks: Disks,
@@ -75,7 +78,7 @@ impl Node {
             release: None,
             binary: None,
             host: namespace.as_ref().map_or(layout.host, |inside| &inside.address).to_owned(),
-            port: free_port(),
+            port: if layout.as_printed { 9092 } else { free_port() },
             controller_port: free_port(),
             admin_port: free_port(),
             directory: scratch.join(format!("node{id}")),
@@ -86,6 +89,8 @@ impl Node {
             faults: None,
             environment: layout.environment.clone(),
             join: None,
+            as_printed: layout.as_printed,
+            states_id: false,
             options: Vec::new(),
             disks: layout.disks,
         }
@@ -101,6 +106,12 @@ impl Node {
         (self.port, self.controller_port) = (free_port(), free_port());
     }
 
+    /// Takes the ports of a node that has exited, from the next time that its file is written, and frees that node's disk.
+    pub fn inherit(&mut self, old: &Self) {
+        (self.port, self.controller_port) = (old.port, old.controller_port);
+        old.unmount();
+    }
+
     /// Address for clients.
     #[must_use]
     pub fn address(&self) -> String {
@@ -110,7 +121,7 @@ impl Node {
     /// Address for other controllers.
     #[must_use]
     pub fn controller_address(&self) -> String {
-        format!("{}:{}", self.host, self.controller_port)
+        format!("{}:{}", self.host, if self.as_printed { self.port } else { self.controller_port })
     }
 
     /// URL of klamm's admin server.
@@ -197,6 +208,9 @@ impl Node {
             self.id,
             self.data().display()
         );
+        if self.as_printed {
+            text.clear();
+        }
         let list: Vec<String> = match layout.voters {
             Voters::Fixed => controllers.iter().map(|(id, address)| format!("{id}@{address}")).collect(),
             Voters::Initial | Voters::Joining | Voters::Founded => {
@@ -254,6 +268,10 @@ impl Node {
                 let program = self.binary.clone().unwrap_or_else(binary);
                 let mut command = command_in(self.namespace.as_ref(), &program);
                 command.arg("--config").arg(self.properties());
+                if self.as_printed {
+                    command.args(["--listen", &format!(":{}", self.port), "--data-dir"]).arg(self.data());
+                    command.args(self.states_id.then(|| format!("--override=node.id={}", self.id)));
+                }
                 command.args(["--admin-listen", &format!("{}:{}", self.host, self.admin_port)]);
                 command.args(self.join.iter().flat_map(|address| ["--join", address])).args(&self.options);
                 assert_injectable(command.envs(environment), &program);
@@ -271,7 +289,9 @@ impl Node {
         self.child = Some(command.spawn().expect("cannot start the node"));
     }
 
-    pub(super) fn signal(&self, name: &str) {
+    /// # Panics
+    /// If it is not running.
+    pub fn signal(&self, name: &str) {
         let Some(child) = &self.child else { panic!("node {} is not running", self.id) };
         // The shell's built-in `kill`, as small systems have no such program.
         let sent = Command::new("sh").arg("-c").arg(format!("kill -{name} {}", child.id())).status();

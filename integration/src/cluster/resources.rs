@@ -160,6 +160,17 @@ impl Cluster {
         }
     }
 
+    /// Runs `work` while an empty file system covers that of a node. The node must be stopped before and after.
+    ///
+    /// # Panics
+    /// If the test has no mount namespace.
+    pub fn without_volume(&mut self, id: i32, work: impl FnOnce(&mut Self)) {
+        let data = self.node(id).data().display().to_string();
+        assert!(run("mount", &["-t", "tmpfs", "none", &data]), "cannot cover {data}");
+        work(self);
+        assert!(run("umount", &["--lazy", &data]), "cannot uncover {data}");
+    }
+
     /// Makes system calls on a node's files fail, where that is supported. Needs
     /// its own [`Disks`].
     pub fn fail_disk(&mut self, id: i32, fault: &Fault<'_>) {

@@ -104,11 +104,13 @@ pub fn http(url: &str, body: Option<&str>) -> Result<String, String> {
     } else {
         url
     };
+    // A scrape gets the default timeout of Prometheus.
+    let seconds = if url.ends_with("/metrics") { "10" } else { "3" };
     curl.args([
         "-sS",
         "--fail-with-body",
         "--max-time",
-        "3",
+        seconds,
         "--noproxy",
         "*",
         "--user",

@@ -8,10 +8,17 @@ use kafka_protocol::messages::{IncrementalAlterConfigsRequest, MetadataRequest};
 use super::client::{http, text};
 use super::life::{Life, ORDERS, note, within};
 use super::model::{Checked, ensure};
+use super::monitoring::{alert_of, alert_on};
 
-fn page(cluster: &Cluster, id: i32, path: &str) -> Result<String, String> {
+pub fn page(cluster: &Cluster, id: i32, path: &str) -> Result<String, String> {
     http(&format!("{}{path}", cluster.node(id).admin_url()), None)
         .map_err(|error| format!("{path} of node {id}: {error}"))
+}
+
+pub fn await_controller(cluster: &mut Cluster) -> i32 {
+    within(cluster, "an active controller", |cluster| {
+        Ok(cluster.routes().quorum_leader().ok_or("no leader")?)
+    })
 }
 
 fn check_partitions(cluster: &Cluster, id: i32, brokers: usize) -> Checked {
@@ -64,7 +71,10 @@ impl Life {
             let is_whole = quorum.current_voters.len() == controllers.len()
                 && controllers.iter().all(|id| voters.contains(id));
             ensure(is_whole, || {
-                format!("the voters should be {controllers:?}: {:?}", quorum.current_voters)
+                let all = Vec::from_iter(quorum.current_voters.iter().map(|voter| voter.replica_id.0));
+                format!(
+                    "the voters should be {controllers:?}, but are {all:?}, of which {voters:?} have caught up"
+                )
             })?;
             for id in &self.members {
                 page(cluster, *id, "/readyz").and_then(|_| page(cluster, *id, "/healthz"))?;
@@ -95,13 +105,16 @@ impl Life {
         );
         let mut unready: Vec<i32> =
             brokers.iter().copied().filter(|id| has(*id, |fault| fault == Fault::Full)).collect();
+        let mut alerts = Vec::from_iter(
+            faults.iter().filter_map(|(fault, id)| alert_of(*fault, *id, brokers.contains(id))),
+        );
         if let Some(id) = witness.filter(|_| is_majority(controllers.iter().copied().filter(works).count())) {
             note("CheckQuorum", format!("through node {id}"));
             within(cluster, "a metadata change while a majority of the voters works", |cluster| {
                 write_metadata(cluster, id, "max.message.bytes", &value.to_string())
             });
-            if let [(_, victim)] = faults
-                && is_absent(victim)
+            if let [(fault, victim)] = faults
+                && (is_absent(victim) || *fault == Fault::Hung)
                 && self.replicas > 1
             {
                 note("CheckFailover", format!("from node {victim}"));
@@ -113,9 +126,11 @@ impl Life {
                         })
                     })
                 });
+                self.await_gauges(cluster, &Vec::from_iter(self.members.iter().copied().filter(works)));
             }
         } else if !is_majority(controllers.iter().filter(|id| !is_absent(id)).count()) {
             unready.extend(witness);
+            alerts.extend(witness.map(|id| alert_on("KafkaNoQuorum", id)));
         }
         for id in unready {
             note("CheckUnready", format!("node {id}"));
@@ -126,5 +141,6 @@ impl Life {
                 })
             });
         }
+        self.await_alerts(cluster, alerts);
     }
 }

@@ -16,8 +16,10 @@ use integration::report;
 use integration::transactions::{self, Work, under_transactions};
 
 use super::client::{REGISTRY_PORT, file};
-use super::model::{Checked, Model, each_replica, ensure};
+use super::model::{ARCHIVE, Checked, Model, Topic, each_replica, ensure};
+use super::monitoring::Scrape;
 use super::operator::{ACTIONS, Action};
+use super::records::{LARGE, Records};
 use super::setup::{MACHINES, MIN_ISR, Setup};
 use super::step::fault_names;
 
@@ -26,10 +28,10 @@ pub const ORDERS: &str = "orders";
 pub const TIERED: [(&str, &str); 2] = [("remote.storage.enable", "true"), ("local.retention.ms", "1000")];
 /// Time in which the cluster has to do what is expected of it.
 const BOUND: Duration = Duration::from_secs(45);
-const PACE: Duration = Duration::from_millis(250);
+pub const PACE: Duration = Duration::from_millis(250);
 
 /// Rare states, and the log lines that show them.
-const STATES: [(&str, &str); 15] = [
+const STATES: [(&str, &str); 17] = [
     ("SawSnapshotFetch", "fetched metadata snapshot"),
     ("SawUncleanStart", "unclean shutdown"),
     ("SawLogComparison", "no replica has a longer log"),
@@ -44,17 +46,16 @@ const STATES: [(&str, &str); 15] = [
     ("SawStray", "setting it aside"),
     ("SawStoreRecovery", "store recovered"),
     ("SawBackpressure", "the disk does not keep up"),
+    ("SawRepair", "replica repaired"),
+    ("SawRecopy", "copying the leader's log"),
     ("SawNoLeader", "partitions have no leader"),
 ];
 
-/// Log lines that no fault of this test justifies.
-const FORBIDDEN: [&str; 5] = [
-    "panic",
-    "truncating committed records",
-    "stored data damaged",
-    "refusing to follow",
-    "refusing clients",
-];
+/// Word in every log line about damaged records or files.
+const DAMAGED: &str = "damaged";
+/// Log lines that no fault of this test justifies, apart from [`DAMAGED`] after a flipped bit.
+const FORBIDDEN: [&str; 5] =
+    ["panic", "truncating committed records", DAMAGED, "refusing to follow", "refusing clients"];
 
 /// Prints a line of the schedule.
 pub fn note(event: impl Display, detail: impl Display) {
@@ -78,6 +79,11 @@ pub fn all_events() -> impl Iterator<Item = String> {
         "CheckQuorum",
         "CheckFailover",
         "CheckUnready",
+        "CheckAlerts",
+        "AsPrinted",
+        "Damage",
+        "RefusedStart",
+        "StandIn",
         "Restore",
         "RestoreStaticQuorum",
         "RestoreWithBucket",
@@ -106,6 +112,10 @@ pub struct Life {
     pub replicas: usize,
     pub min_isr_of_files: usize,
     pub has_moved: bool,
+    /// Nodes that have had a flipped bit.
+    pub damaged: BTreeSet<i32>,
+    /// Series on which the alerts were last evaluated.
+    pub scraped: Scrape,
     /// Options that all nodes keep for life.
     options: Vec<String>,
 }
@@ -117,6 +127,10 @@ impl Life {
 
     pub fn controllers(&self, cluster: &Cluster) -> Vec<i32> {
         self.members.iter().copied().filter(|id| cluster.node(*id).is_controller()).collect()
+    }
+
+    pub fn has_quorum_without(&self, cluster: &Cluster, id: i32) -> bool {
+        self.controllers(cluster).len() > 2 || !cluster.node(id).is_controller()
     }
 
     pub fn bootstrap(&self, cluster: &Cluster) -> String {
@@ -145,6 +159,12 @@ impl Life {
 
     /// Starts a node that the cluster does not know, or not with this disk or address.
     pub fn join(&mut self, cluster: &mut Cluster, id: i32) {
+        // Beside running producers, it would not pick the id by which the test knows it.
+        cluster.node_mut(id).states_id = true;
+        self.launch_joining(cluster, id);
+    }
+
+    fn launch_joining(&mut self, cluster: &mut Cluster, id: i32) {
         let other = self.members.iter().find(|other| **other != id).map(|other| cluster.node(*other));
         let address =
             other.map(|other| if other.is_broker() { other.address() } else { other.controller_address() });
@@ -166,11 +186,13 @@ impl Life {
         self.model.prepare_batches(&mut self.values);
         self.complete_writes(cluster);
         within(cluster, "the promised data", |cluster| self.model.check_data(cluster));
+        self.await_silence(cluster);
         for id in 1..=MACHINES {
             cluster.forbid_exit(id);
             let log = cluster.node(id).log_text();
             let line = FORBIDDEN
                 .iter()
+                .filter(|text| **text != DAMAGED || !self.damaged.contains(&id))
                 .find(|text| log.contains(**text))
                 .and_then(|text| log.lines().find(|line| line.contains(text)));
             assert_eq!(line, None, "log of node {id}");
@@ -201,6 +223,8 @@ impl Life {
             replicas: setup.brokers.min(3),
             min_isr_of_files: setup.min_isr,
             has_moved: false,
+            damaged: BTreeSet::new(),
+            scraped: Scrape::default(),
             options,
             setup,
         };
@@ -210,7 +234,14 @@ impl Life {
         }
         for id in (1..).take(life.setup.controllers + life.setup.brokers) {
             cluster.node_mut(id).binary = release.cloned();
-            life.join(&mut cluster, id);
+            life.launch_joining(&mut cluster, id);
+            if life.setup.as_printed {
+                note("AsPrinted", format!("node {id}"));
+                within(&mut cluster, "the node to pick the next id", |cluster| {
+                    let brokers = cluster.routes_to([id]).brokers().unwrap_or_default();
+                    ensure(brokers.contains(&id), || format!("the brokers are {brokers:?}"))
+                });
+            }
         }
         life.await_health(&mut cluster);
         cluster.routes().create_topic(ORDERS, 2, -1, &[]);
@@ -220,7 +251,20 @@ impl Life {
             -1,
             if life.setup.tiering { &TIERED } else { &[] },
         );
+        life.create_archive(&cluster);
         (life, cluster)
+    }
+
+    fn create_archive(&mut self, cluster: &Cluster) {
+        cluster.routes().create_topic(ARCHIVE, 3, -1, &[]);
+        let mut partitions = Vec::from(<[Records; 3]>::default());
+        for records in &mut partitions {
+            records
+                .pending
+                .extend((0..2).map(|key| (key, Some(self.values.below(u64::MAX / LARGE) * LARGE))));
+        }
+        let topic = Topic { partitions, replicas: self.replicas, is_idle: true, ..Topic::default() };
+        self.model.topics.insert(ARCHIVE.to_owned(), topic);
     }
 
     /// Returns what [`Self::back_up`] did last, in a life that has backups.

@@ -1,7 +1,8 @@
 //! Whole lives of random clusters, seen only through public interfaces.
 //!
 //! A seed chooses a [`setup`] and a number of [`step`]s. In each, the [`operator`] works while faults are active, and then
-//! the cluster must become [`health`]y and agree with the [`model`]. A life may end in a [`disaster`].
+//! the cluster must become [`health`]y and agree with the [`model`]. Some steps are a [`mishap`] instead. [`monitoring`]
+//! must tell the truth throughout. A life may end in a [`disaster`].
 //!
 //! Each life runs in a process of its own, in network, mount and PID namespaces. docs/internals/development.md has the variables.
 
@@ -9,7 +10,9 @@ mod client;
 mod disaster;
 mod health;
 mod life;
+mod mishap;
 mod model;
+mod monitoring;
 mod operator;
 mod records;
 mod setup;
@@ -28,7 +31,7 @@ use integration::cluster::network;
 use integration::report;
 use setup::Setup;
 
-const STEPS: u64 = 12;
+const STEPS: u64 = 15;
 /// Steps of the life that CI runs, about two minutes.
 const CI_STEPS: u64 = 6;
 /// Total duration of lives from which everything has to occur.
@@ -119,9 +122,10 @@ fn run_and_report(test: &str, seed: u64) -> Outcome {
         if variable("KLAMM_LIFETIME_SHORTEN").is_some() {
             shorten(test, seed, &mut steps, &mut outcome);
         }
+        let faults = setup::selected_faults().map(|list| format!(" FAULTS={list}")).unwrap_or_default();
         let (schedule, logs, steps) = (&outcome.schedule, outcome.directory.display(), list(&steps));
         report(&format!(
-            "{schedule}seed {seed} FAILED. Logs: {logs}. Replay: make lifetime SEED={seed} STEPS={steps}"
+            "{schedule}seed {seed} FAILED. Logs: {logs}. Replay: make lifetime SEED={seed} STEPS={steps}{faults}"
         ));
     }
     outcome
@@ -140,7 +144,11 @@ fn seeds() -> Box<dyn Iterator<Item = u64> + Send> {
         (None, Some(seed)) => Box::new([seed].into_iter()),
         // Building the last release takes too long for every change.
         (None, None) => Box::new(
-            (first..).filter(|seed| !Setup::of(*seed).upgrades && Setup::of(*seed).brokers == 3).take(1),
+            (first..)
+                .filter(|seed| {
+                    matches!(Setup::of(*seed), Setup { upgrades: false, brokers: 3, monitored: true, .. })
+                })
+                .take(1),
         ),
     }
 }
@@ -172,7 +180,11 @@ fn search() {
     ));
     assert_eq!(failed, 0, "failed lives");
     counts.retain(|_, count| *count == 0);
-    assert!(time < LONG || counts.is_empty(), "never reached: {:?}", counts.keys());
+    assert!(
+        time < LONG || setup::selected_faults().is_some() || counts.is_empty(),
+        "never reached: {:?}",
+        counts.keys()
+    );
 }
 
 #[test]

@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 
 use super::client::{REGISTRY_PORT, Security, http, log_in, text};
 use super::life::ORDERS;
-use super::records::{Entry, Records};
+use super::records::{Entry, LARGE, Records};
 
 pub type Checked<T = ()> = Result<T, Box<dyn Error>>;
 
@@ -29,6 +29,8 @@ pub const RETENTION: &str = "retention.ms";
 pub const SHORT_RETENTION: &str = "1500";
 /// Start of the names of the model's topics.
 pub const PREFIX: &str = "topic-";
+/// Topic that gets large records once, and is idle from then on.
+pub const ARCHIVE: &str = "topic-archive";
 
 pub fn ensure(holds: bool, problem: impl FnOnce() -> String) -> Checked {
     if holds { Ok(()) } else { Err(problem().into()) }
@@ -39,7 +41,9 @@ pub struct Topic {
     pub partitions: Vec<Records>,
     pub replicas: usize,
     pub config: BTreeMap<&'static str, String>,
-    /// A command about it may not have taken effect yet, so it gets no writes.
+    /// It gets no writes until it is woken.
+    pub is_idle: bool,
+    /// It gets no writes in this step, for example as a command about it may not have taken effect yet.
     pub is_changing: bool,
     /// A fault may have destroyed its only replica.
     pub is_lost: bool,
@@ -83,8 +87,20 @@ impl Model {
 
     pub fn prepare_batches(&mut self, random: &mut Random) {
         self.writable()
+            .filter(|(_, topic)| !topic.is_idle)
             .flat_map(|(_, topic)| &mut topic.partitions)
             .for_each(|records| records.prepare(random));
+    }
+
+    /// Gives up the topics whose only replica may be on this node.
+    pub fn lose_disk(&mut self, cluster: &Cluster, id: i32) {
+        for (name, topic) in self.topics.iter_mut().filter(|(_, topic)| topic.replicas == 1) {
+            let partitions = cluster
+                .routes()
+                .partitions(name)
+                .filter(|all| !topic.is_changing && all.len() == topic.partitions.len());
+            topic.is_lost |= partitions.is_none_or(|all| all.iter().any(|one| one.replicas.contains(&id)));
+        }
     }
 
     /// Tries each unacknowledged write once, starting at this broker. Returns the last error.
@@ -241,7 +257,7 @@ fn topics(connection: &mut Connection) -> io::Result<BTreeMap<String, Vec<usize>
         .collect())
 }
 
-fn group(index: i64) -> String {
+pub fn group(index: i64) -> String {
     format!("dormant-{index}")
 }
 
@@ -257,7 +273,7 @@ fn versions(host: &str, index: usize) -> String {
 pub fn batch(entries: &[Entry], padding: usize, producer: Option<(i64, i16)>) -> Bytes {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let value = |value: u64| {
-        format!("{value}{}", " ".repeat(padding + if value.is_multiple_of(16) { 9_000 } else { 0 })).into()
+        format!("{value}{}", " ".repeat(padding + if value.is_multiple_of(LARGE) { 9_000 } else { 0 })).into()
     };
     let record = |(index, entry): (i32, &Entry)| Record {
         transactional: producer.is_some(),

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::client::{Security, file, insist};
 use super::health::write_metadata;
 use super::life::{Life, ORDERS, TIERED, note, within};
-use super::model::{PREFIX, RETENTION, SHORT_RETENTION, Topic, User, abandon};
+use super::model::{ARCHIVE, PREFIX, RETENTION, SHORT_RETENTION, Topic, User, abandon};
 use super::setup::{MACHINES, MIN_ISR};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,6 +18,7 @@ pub enum Action {
     DeleteTopic,
     RecreateTopic,
     GrowTopic,
+    ToggleIdle,
     ChangeRetention,
     DeleteRecords,
     AbandonTransaction,
@@ -36,13 +37,14 @@ pub enum Action {
     MoveNode,
 }
 
-pub const ACTIONS: [Action; 20] = {
+pub const ACTIONS: [Action; 21] = {
     use Action::*;
     [
         CreateTopic,
         DeleteTopic,
         RecreateTopic,
         GrowTopic,
+        ToggleIdle,
         ChangeRetention,
         DeleteRecords,
         AbandonTransaction,
@@ -127,6 +129,12 @@ impl Life {
                 topic.partitions.push(Default::default());
                 vec![format!("topics --alter --topic {name} --partitions {}", topic.partitions.len())]
             }
+            Action::ToggleIdle => {
+                let (name, topic) = self.choose_topic(|_| true)?;
+                topic.is_idle = !topic.is_idle;
+                note(event, format!("{name} is {}", if topic.is_idle { "idle" } else { "busy" }));
+                return Some(());
+            }
             Action::ChangeRetention => vec![self.change_retention()?],
             Action::DeleteRecords => vec![self.delete_records()?],
             Action::AbandonTransaction => {
@@ -196,9 +204,12 @@ impl Life {
     }
 
     fn choose_topic(&mut self, fits: impl Fn(&Topic) -> bool) -> Option<(String, &mut Topic)> {
-        let (name, topic) = self
-            .random
-            .choose(self.model.topics.iter_mut().filter(|(_, topic)| !topic.is_changing && fits(topic)))?;
+        let (name, topic) = self.random.choose(
+            self.model
+                .topics
+                .iter_mut()
+                .filter(|(name, topic)| *name != ARCHIVE && !topic.is_changing && fits(topic)),
+        )?;
         Some((name.clone(), topic))
     }
 
@@ -218,7 +229,7 @@ impl Life {
         let partitions = (0..partitions).map(|_| Default::default()).collect();
         self.model
             .topics
-            .insert(name, Topic { partitions, replicas, config, is_changing: true, is_lost: false });
+            .insert(name, Topic { partitions, replicas, config, is_changing: true, ..Topic::default() });
         line
     }
 
@@ -356,12 +367,14 @@ impl Life {
         self.settle(cluster);
     }
 
+    pub fn may_move(&self, cluster: &Cluster, id: i32) -> bool {
+        let is_pinned = self.setup.voters == Voters::Fixed && cluster.node(id).is_controller();
+        self.replicas == 3 && !self.has_moved && !is_pinned && self.has_quorum_without(cluster, id)
+    }
+
     /// Gives a node new addresses, once in a life: clients and files keep the old ones.
     fn move_node(&mut self, cluster: &mut Cluster) -> Option<()> {
-        let may_move_voter = self.setup.voters != Voters::Fixed && self.controllers(cluster).len() > 2;
-        let movable = self.members.iter().filter(|id| {
-            self.replicas == 3 && !self.has_moved && (may_move_voter || !cluster.node(**id).is_controller())
-        });
+        let movable = Vec::from_iter(self.members.iter().filter(|id| self.may_move(cluster, **id)));
         let id = *self.random.choose(movable)?;
         note("MoveNode", format!("node {id}"));
         self.has_moved = true;

@@ -7,6 +7,9 @@ use integration::chance::Random;
 /// Key and value; `None` is a tombstone.
 pub type Entry = (u64, Option<u64>);
 
+/// Values that are a multiple of this are padded, so that the store keeps them in blob files.
+pub const LARGE: u64 = 16;
+
 #[derive(Debug, Default)]
 pub struct Records {
     /// Batch that is sent until it is acknowledged.
@@ -44,6 +47,13 @@ impl Records {
         assert!(offset >= self.end(), "offset {offset} is acknowledged after {}", self.end() - 1);
         self.kept_from = if expires { i64::MAX } else { self.kept_from.min(offset) };
         self.stored.extend((offset..).zip(self.pending.drain(..)));
+    }
+
+    /// Offset and value of the newest large record that neither retention nor a command may have deleted.
+    pub fn last_large(&self) -> Option<(i64, u64)> {
+        let mut values =
+            self.stored.range(self.kept_from..).filter_map(|(offset, (_, value))| Some((*offset, (*value)?)));
+        values.rfind(|(_, value)| value.is_multiple_of(LARGE))
     }
 
     pub fn end(&self) -> i64 {

@@ -12,7 +12,7 @@ pub const MIN_ISR: &str = "min.insync.replicas";
 pub const MACHINES: i32 = 5;
 
 /// Intervals and thresholds, which age a cluster by hours or days per second.
-const AGING: [(&str, &[&str]); 20] = [
+const AGING: [(&str, &[&str]); 21] = [
     ("metadata.log.max.snapshot.interval.ms", &["1000", "8000", "30000", "3600000"]),
     (
         "metadata.log.max.record.bytes.between.snapshots",
@@ -36,7 +36,13 @@ const AGING: [(&str, &[&str]); 20] = [
     ("transaction.remove.expired.transaction.cleanup.interval.ms", &["500", "5000"]),
     ("remote.log.manager.task.interval.ms", &["500", "2000"]),
     ("klamm.remote.snapshot.interval.ms", &["3000", "10000"]),
+    ("klamm.log.scrub.interval.ms", &["1000", "86400000"]),
 ];
+
+/// Faults that replace the choice of every seed, separated by commas.
+pub fn selected_faults() -> Option<String> {
+    std::env::var("KLAMM_LIFETIME_FAULTS").ok().filter(|list| !list.is_empty())
+}
 
 #[derive(Debug)]
 pub struct Setup {
@@ -44,6 +50,10 @@ pub struct Setup {
     pub controllers: usize,
     pub brokers: usize,
     pub voters: Voters,
+    /// The nodes start with the commands of the manual, without ids or addresses.
+    pub as_printed: bool,
+    /// Metrics and alerts are checked. Other lives are faster, and have no scrapes that could hide a fault.
+    pub monitored: bool,
     pub min_isr: usize,
     pub fsync: bool,
     pub security: Security,
@@ -65,17 +75,15 @@ impl Setup {
             random.pick([(0, 1), (0, 2), (0, 3), (0, 3), (0, 3), (0, 3), (0, 4), (0, 5), (1, 3), (3, 2)]);
         let security =
             random.pick([Security::None, Security::None, Security::None, Security::Sasl, Security::Tls]);
-        Self {
+        let as_printed = random.one_in(3) && controllers == 0;
+        let voters =
+            random.pick([Voters::Fixed, Voters::Fixed, Voters::Initial, Voters::Joining, Voters::Founded]);
+        let mut setup = Self {
             controllers,
             brokers,
-            voters: random.pick([
-                Voters::Fixed,
-                Voters::Fixed,
-                Voters::Initial,
-                Voters::Joining,
-                Voters::Founded,
-                Voters::Founded,
-            ]),
+            voters: if as_printed { Voters::Founded } else { voters },
+            as_printed,
+            monitored: random.one_in(2),
             min_isr: random.pick([1, 2, 2]).min(brokers),
             fsync: random.one_in(2),
             security,
@@ -87,7 +95,13 @@ impl Setup {
             clock_jumps: random.one_in(3) && security != Security::Tls,
             faults: step::fault_names().into_iter().filter(|_| !random.one_in(3)).collect(),
             aging: AGING.iter().map(|(key, values)| (*key, *random.pick(*values))).collect(),
+        };
+        if let Some(list) = selected_faults() {
+            setup.faults = list.split(',').map(str::to_owned).collect();
+            let names = step::fault_names();
+            assert!(setup.faults.iter().all(|name| names.contains(name)), "FAULTS is a list of {names:?}");
         }
+        setup
     }
 
     pub fn layout(&self) -> Layout {
@@ -101,6 +115,7 @@ impl Setup {
             roles: roles.clone(),
             voters_at_first,
             isolated: true,
+            as_printed: self.as_printed,
             disks: Disks::Images,
             handshake: self.security.handshake(),
             ..Layout::three(Kind::Klamm, self.voters).quick()

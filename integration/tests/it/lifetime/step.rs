@@ -11,7 +11,9 @@ use integration::cluster::fault::Fault;
 use integration::faults::Condition;
 
 use super::client::insist;
+use super::health::await_controller;
 use super::life::{Life, note, within};
+use super::mishap::MISHAPS;
 use super::model::{batch, produce, request};
 use super::operator::{ACTIONS, Work};
 
@@ -25,13 +27,18 @@ fn faults(other: i32, random: &mut Random) -> Vec<Fault> {
     [
         Fault::basic(other, random),
         vec![Fault::Slow, Fault::Slow, Fault::Detached, Fault::Detached],
-        OUTAGES.repeat(5),
+        vec![Fault::Hung; 4],
+        OUTAGES.repeat(6),
     ]
     .concat()
 }
 
 pub fn fault_names() -> BTreeSet<String> {
-    faults(0, &mut Random::new(1)).into_iter().map(Fault::name).collect()
+    faults(0, &mut Random::new(1))
+        .into_iter()
+        .map(Fault::name)
+        .chain(MISHAPS.map(|mishap| format!("{mishap:?}")))
+        .collect()
 }
 
 /// Faults that are active together.
@@ -52,6 +59,14 @@ impl Trouble {
 
 impl Life {
     pub fn step(&mut self, cluster: &mut Cluster) {
+        let is_mishap = |name: &String| MISHAPS.iter().any(|mishap| format!("{mishap:?}") == *name);
+        let wants_mishap = self.random.one_in(3) || self.setup.faults.iter().all(is_mishap);
+        if !(wants_mishap && self.suffer_mishap(cluster)) {
+            self.work_in_trouble(cluster);
+        }
+    }
+
+    fn work_in_trouble(&mut self, cluster: &mut Cluster) {
         let (reshapes, members, mut work) = (self.random.one_in(3), self.members.clone(), Work::default());
         let actions =
             self.random.shuffled(ACTIONS).into_iter().filter(|action| action.reshapes() == reshapes);
@@ -103,7 +118,7 @@ impl Life {
             let ids = spared.split_off(spared.len().saturating_sub(victims));
             let is_replaceable = OUTAGES.contains(&fault)
                 && (is_redundant || ids.len() == 1)
-                && (self.controllers(cluster).len() > 2 || !cluster.node(ids[0]).is_controller());
+                && self.has_quorum_without(cluster, ids[0]);
             if may_lose && trouble.loser.is_none() {
                 trouble.is_replaced = is_replaceable && self.random.one_in(3);
                 trouble.loser = (trouble.is_replaced || loses(fault)).then_some(ids[0]);
@@ -116,14 +131,7 @@ impl Life {
     fn cause(&mut self, cluster: &mut Cluster, trouble: &Trouble) {
         if let Some(loser) = trouble.loser {
             self.await_health(cluster);
-            for (name, topic) in self.model.topics.iter_mut().filter(|(_, topic)| topic.replicas == 1) {
-                let partitions = cluster
-                    .routes()
-                    .partitions(name)
-                    .filter(|all| !topic.is_changing && all.len() == topic.partitions.len());
-                topic.is_lost |=
-                    partitions.is_none_or(|all| all.iter().any(|one| one.replicas.contains(&loser)));
-            }
+            self.model.lose_disk(cluster, loser);
         }
         for (fault, ids) in &trouble.faults {
             note(fault.name(), format!("nodes {ids:?} {}", &format!("{fault:?}")[fault.name().len()..]));
@@ -173,7 +181,10 @@ impl Life {
         let is_blackout = self.members.iter().all(|id| !cluster.node(*id).is_up());
         // The longest absence outlasts tombstones, retention and the metadata log.
         let lasts_ms = if is_blackout { 0 } else { self.random.pick([200, 1_500, 4_000, 9_000]) };
-        if is_steady && lasts_ms >= 4_000 {
+        // A node notices a hung disk only after longer than that.
+        let is_long =
+            lasts_ms >= 4_000 || (lasts_ms > 200 && faults.iter().any(|(fault, _)| *fault == Fault::Hung));
+        if is_steady && is_long {
             self.check_during(cluster, &faults);
         }
         self.write_for(cluster, &faults, lasts_ms);
@@ -190,16 +201,14 @@ impl Life {
         }
         if let Some(id) = replaced {
             // An empty voter must not help elect a leader.
-            within(cluster, "a quorum of the survivors", |cluster| {
-                Ok(cluster.routes().quorum_leader().ok_or("no leader")?)
-            });
+            await_controller(cluster);
             note("ReplaceDisk", format!("node {id}"));
             cluster.replace_disk(id);
             self.join(cluster, id);
         }
     }
 
-    fn write_for(&mut self, cluster: &mut Cluster, faults: &[(Fault, i32)], milliseconds: u64) {
+    pub fn write_for(&mut self, cluster: &mut Cluster, faults: &[(Fault, i32)], milliseconds: u64) {
         let end = Instant::now() + Duration::from_millis(milliseconds);
         let mut brokers = self.brokers(cluster);
         brokers.sort_by_key(|id| faults.iter().any(|(_, victim)| victim == id));
