@@ -3,7 +3,8 @@
 //! | rest of the key | value | written by |
 //! |---|---|---|
 //! | `given.<node>` | the [`Verifier`] of the node's options | that node, before it changes a credential |
-//! | `applied.<node>` | the same | that node, afterwards |
+//! | `edited.<node>` | the fingerprint of `ended` when the node's options last changed | that node, with `given` |
+//! | `applied.<node>` | the same as `given` | that node, afterwards |
 //! | `upgraded.<node>` | the same, at its first start after a release that recorded no ended credentials | that node, once |
 //! | `directory.<node>` | the id of its data directory | that node, afterwards |
 //! | `removed` | `true` if a start has removed the user, and none has named it since | that node, afterwards |
@@ -87,6 +88,7 @@ pub struct History {
     pub(super) credentials: BTreeMap<Hash, Verifier>,
     /// A node keeps its salt, and uses it for its credentials too. That tells them from an administrator's.
     pub(super) given: BTreeMap<NodeId, Verifier>,
+    edited: BTreeMap<NodeId, String>,
     pub(super) applied: BTreeMap<NodeId, Verifier>,
     pub(super) upgraded: BTreeMap<NodeId, Verifier>,
     pub(super) directories: BTreeMap<NodeId, Uuid>,
@@ -138,6 +140,9 @@ impl History {
             history.applied.extend(of_node("applied."));
             history.upgraded.extend(of_node("upgraded."));
             history.is_removed |= (key, value) == ("removed", "true");
+            if let Some(node) = key.strip_prefix("edited.").and_then(|node| node.parse().ok()) {
+                history.edited.insert(node, value.to_owned());
+            }
             if let Some(node) = key.strip_prefix("directory.") {
                 history.directories.extend(node.parse::<NodeId>().ok().zip(value.parse::<Uuid>().ok()));
             }
@@ -151,6 +156,19 @@ impl History {
 
     pub(super) fn given_entry(&self, node: NodeId, options: &Verifier) -> Entry {
         (format!("{}given.{node}", prefix(&self.user)), options.encode())
+    }
+
+    pub(super) fn edited_entry(&self, node: NodeId) -> Option<Entry> {
+        (!self.ended.is_empty()).then(|| (format!("{}edited.{node}", prefix(&self.user)), self.version()))
+    }
+
+    /// True if the node's options have changed since a credential last ended.
+    pub(super) fn has_edited_since(&self, node: NodeId) -> bool {
+        self.edited.get(&node) == Some(&self.version())
+    }
+
+    fn version(&self) -> String {
+        fingerprint(self.ended.iter().map(Verifier::encode).collect::<String>().as_bytes())
     }
 
     pub(super) fn applied_entries(&self, node: NodeId, options: &Verifier) -> Vec<Entry> {

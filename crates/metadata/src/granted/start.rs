@@ -64,9 +64,13 @@ impl<P: Password> Start<P> {
         &self.before.user
     }
 
-    /// The key to store before the changes.
-    pub fn given(&self) -> Option<Entry> {
-        (!self.is_recorded()).then(|| self.before.given_entry(self.node, &self.options))
+    /// The keys to store before the changes.
+    pub fn given(&self) -> Vec<Entry> {
+        if self.is_recorded() {
+            return Vec::new();
+        }
+        let edited = self.before.edited_entry(self.node).filter(|_| !self.is_unchanged());
+        edited.into_iter().chain([self.before.given_entry(self.node, &self.options)]).collect()
     }
 
     /// The keys to store after the changes.
@@ -93,18 +97,9 @@ impl<P: Password> Start<P> {
         let change =
             |hash: Hash, new| CredentialChange { user: history.user.clone(), mechanism: hash.code(), new };
         let Some(password) = &self.password else {
-            // Another node has carried out the removal, so the API has created any present credential later.
-            if history.is_removed && !stored.is_empty() && !history.has_granted_credential() {
-                return (Vec::new(), Outcome::Recreated);
-            }
-            let is_rebuilt = self.is_new() && self.before.directories.contains_key(&self.node);
-            let is_named =
-                history.given.iter().any(|(node, one)| one.digest.is_some() && is_member(image, *node));
-            if is_rebuilt && is_named && !stored.is_empty() {
-                return (Vec::new(), Outcome::Kept);
-            }
-            let outcome = if stored.is_empty() { Outcome::Unchanged } else { Outcome::Removed };
-            return (stored.keys().map(|hash| change(*hash, None)).collect(), outcome);
+            let outcome = self.dropped(image, history);
+            let removed = stored.keys().filter(|_| outcome == Outcome::Removed);
+            return (removed.map(|hash| change(*hash, None)).collect(), outcome);
         };
         let works = stored.values().any(|one| self.matches(one));
         let has_other = stored.values().any(|one| !self.matches(one));
@@ -124,6 +119,29 @@ impl<P: Password> Start<P> {
         let outcome = if works { Outcome::Unchanged } else { Outcome::Added };
         let changes = due.map(|hash| change(hash, Some(credential(hash))));
         (changes.collect(), if has_other { Outcome::Replaced } else { outcome })
+    }
+
+    /// Decides on a user whom the options no longer name.
+    fn dropped(&self, image: &Image, history: &History) -> Outcome {
+        let naming = history.given.iter().filter(|(_, one)| one.digest.is_some()).map(|(node, _)| *node);
+        let released =
+            history.open_claims().map(|(node, _)| node).filter(|node| !history.given.contains_key(node));
+        if history.credentials.is_empty() {
+            Outcome::Unchanged
+        } else if history.is_removed && !history.has_granted_credential() {
+            // Another node has carried out the removal, so the API has created the credential later.
+            Outcome::Recreated
+        } else if self.is_rebuilt(image) && naming.chain(released).any(|node| is_member(image, node)) {
+            Outcome::Kept
+        } else {
+            Outcome::Removed
+        }
+    }
+
+    /// True if the node last ran with another directory. Earlier releases recorded it only in a broker's registration.
+    fn is_rebuilt(&self, image: &Image) -> bool {
+        let registered = image.brokers.get(&self.node).and_then(|broker| broker.log_dirs.first());
+        self.before.directories.get(&self.node).or(registered).is_some_and(|last| *last != self.directory)
     }
 
     /// True for a new, rebuilt or restored node. Its options were not edited from those of an earlier start.
@@ -162,9 +180,17 @@ impl<P: Password> Start<P> {
 
     /// True if the options of all members have the password again, and the API has not changed the user since it ended.
     fn is_rollback(&self, image: &Image, history: &History) -> bool {
-        !self.is_new()
+        let is_other = |node: &NodeId| *node != self.node && is_member(image, *node);
+        let others: Vec<_> = history.given.iter().filter(|(node, _)| is_other(node)).collect();
+        // A new disk may come with a stale file, so it only completes what the other members have begun.
+        let is_begun = if others.is_empty() {
+            !image.brokers.keys().chain(image.controllers.keys()).any(is_other)
+        } else {
+            others.iter().all(|(node, _)| history.has_edited_since(**node))
+        };
+        (!self.is_new() || is_begun)
             && history.ended.iter().take(history.reversible).any(|one| self.matches(one))
-            && history.given.iter().all(|(node, one)| !is_member(image, *node) || self.matches(one))
+            && others.iter().all(|(_, one)| self.matches(one))
     }
 
     fn matches(&self, known: &Verifier) -> bool {

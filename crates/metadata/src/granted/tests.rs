@@ -33,6 +33,7 @@ impl Password for char {
 #[derive(Clone)]
 enum Step {
     Record((String, String)),
+    Given(Vec<(String, String)>),
     Alter(CredentialChange),
 }
 
@@ -44,6 +45,7 @@ struct World {
     /// Passwords in the controller's options.
     known: BTreeMap<String, char>,
     salts: u128,
+    /// Nil for the disks with which the nodes are registered.
     directory: uuid::Uuid,
 }
 
@@ -124,6 +126,7 @@ impl World {
                 ))]);
                 None
             }
+            Step::Given(entries) => entries.into_iter().find_map(|entry| self.send(Step::Record(entry))),
             Step::Alter(change) => {
                 let (_, result) = self
                     .controller
@@ -136,14 +139,11 @@ impl World {
 
     fn begin(&mut self, node: NodeId, password: Option<char>, has_users: bool) -> Running {
         let salt = self.salt();
-        let start = Start::new(
-            &self.controller.image,
-            self.history(),
-            (node, self.directory, has_users),
-            password,
-            salt,
-        );
-        let steps = start.iter().filter_map(Start::given).map(Step::Record).collect();
+        let registered = 1_000_000 + u128::try_from(node).unwrap();
+        let directory = uuid::Uuid::from_u128(registered ^ self.directory.as_u128());
+        let start =
+            Start::new(&self.controller.image, self.history(), (node, directory, has_users), password, salt);
+        let steps = start.iter().map(Start::given).map(Step::Given).collect();
         Running(start, steps, None)
     }
 
@@ -577,7 +577,7 @@ fn a_file_that_first_names_a_user_of_the_api_does_not_undo_a_change() {
         let given = Start::new(image, admin, (1, world.directory, true), Some('c'), [0; 16])
             .unwrap()
             .given()
-            .unwrap();
+            .remove(0);
         world.send(Step::Record(given));
         world.api(Sha512, Some('a'));
         world.api(Sha512, change);
@@ -594,6 +594,47 @@ fn a_rebuilt_node_with_a_stale_file_rolls_nothing_back() {
         for node in [1, 1, 2] {
             assert_eq!((world.start(node, Some('a')), world.logins()), (Outcome::Outdated, [edit; 2]));
         }
+    }
+}
+
+#[test]
+fn a_rebuilt_node_completes_the_rollback_of_the_others_once() {
+    for edit in [Some('b'), None] {
+        let mut world = World::after(&[TWO, &[(1, edit), (2, edit), (1, Some('a'))]].concat());
+        world.directory = uuid::Uuid::max();
+        world.start(2, Some('a'));
+        assert_eq!(world.logins(), [Some('a'); 2]);
+        world.start(2, Some('c'));
+        world.directory = uuid::Uuid::nil();
+        assert_eq!(world.start(2, Some('a')), Outcome::Outdated);
+    }
+}
+
+#[test]
+fn a_restored_node_without_peers_rolls_back_an_edit_but_no_change_of_the_api() {
+    for edit in [Some('b'), None] {
+        for (is_changed, logins) in [(false, [Some('a'); 2]), (true, [None, Some('x')])] {
+            let mut world = World::after(&[TWO, &[(1, edit)]].concat());
+            if is_changed {
+                world.api(Sha512, Some('x'));
+            }
+            world.controller.image.brokers.clear();
+            world.directory = uuid::Uuid::max();
+            world.start(1, Some('a'));
+            assert_eq!(world.logins(), logins);
+        }
+    }
+}
+
+#[test]
+fn a_node_that_is_rebuilt_with_its_upgrade_keeps_a_user_whom_another_names() {
+    for is_other_upgraded in [false, true] {
+        let mut world = World::released();
+        if is_other_upgraded {
+            world.start(2, Some('a'));
+        }
+        world.directory = uuid::Uuid::max();
+        assert_eq!([1, 2].map(|node| world.start(node, None)), [Outcome::Kept, Outcome::Removed]);
     }
 }
 

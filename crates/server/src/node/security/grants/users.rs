@@ -42,7 +42,7 @@ pub(super) async fn store(
     if starts.is_empty() {
         return Ok(());
     }
-    let announced = starts.iter().filter_map(Start::given).collect();
+    let announced = starts.iter().flat_map(Start::given).collect();
     store_keys(handles, announced, timeout_ms).await?;
     let before = handles.metadata.image();
     let image = before.clone();
