@@ -38,7 +38,8 @@ impl Changes {
     /// Quotas are changed too.
     pub(super) fn has_scram(&self) -> Result<bool, Failure> {
         let keys = self.set.keys().chain(&self.removed);
-        let (scram, other): (Vec<_>, Vec<_>) = keys.partition(|key| key.starts_with("SCRAM-"));
+        let (scram, other): (Vec<_>, Vec<_>) =
+            keys.partition(|key| key.to_ascii_uppercase().starts_with("SCRAM-"));
         if !scram.is_empty() && !other.is_empty() {
             let text = "Cannot alter both quota and SCRAM credential configs simultaneously for 'users'";
             return Err(Failure::Usage(text.to_owned()));

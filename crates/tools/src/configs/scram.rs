@@ -1,5 +1,6 @@
 //! SCRAM credentials of users.
 
+use std::io::{self, Write as _};
 use std::num::NonZeroU32;
 
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialDeletion;
@@ -49,6 +50,12 @@ pub(super) async fn alter(cluster: &Cluster, user: &str, changes: &Changes) -> R
                 "expected {name}=[iterations=N,password=…], with {ITERATIONS_MIN} iterations or more and a password that is not empty"
             ));
         };
+        if password.contains(",iterations=") {
+            writeln!(
+                io::stderr(),
+                "Warning: as in Kafka, all text after password= is the password. To set iterations, put them first."
+            )?;
+        }
         upsertions.push(upsertion(user, hash, iterations, password));
     }
     let deletion = |name: &String| {

@@ -63,6 +63,7 @@ async fn alter(
         let stored = &context.image.security;
         let missed = changes.iter().filter(|change| {
             change.new.is_none()
+                && reply.iter().any(|(user, result)| *user == change.user && result.is_ok())
                 && stored.credential(change.mechanism, &change.user).is_none()
                 && stored.credentials_of(&change.user).next().is_some()
         });
