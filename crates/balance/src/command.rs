@@ -86,6 +86,9 @@ pub struct Decommission {
     /// Exit once the node can be stopped. Stop it, then run the command again
     #[arg(long)]
     pub no_wait: bool,
+    /// With --dry-run, fail if the node has replicas, even ones that are being moved away
+    #[arg(long, requires = "dry_run")]
+    pub require_empty: bool,
 }
 
 pub static COMMANDS: [Subcommand; 2] =

@@ -56,6 +56,11 @@ pub async fn run(options: &Decommission) -> Result<(), Failure> {
         ..Goal::default()
     };
     let mut job = Job { cluster, node, goal, auto_joins: None };
+    if options.require_empty && job.has_replicas().await? {
+        return Err(Failure::Failed(format!(
+            "Node {node} still has replicas: run klamm decommission {node} --no-wait first."
+        )));
+    }
     let mut can_cordon = false;
     if is_up(&found.snapshot, node) {
         let config = survey::broker_config(cluster, node, &[AUTO_JOIN, CORDON]).await?;

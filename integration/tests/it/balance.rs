@@ -192,10 +192,12 @@ fn a_cluster_grows_from_one_node_to_four_and_shrinks_to_three_under_load() {
         // Node 1 is the bootstrap server and, unless there was an election, the active controller.
         run(&first, "decommission 1 --dry-run")
             .has("Plan: cordon node 1, move its replicas, wait until you stop it, remove its voter, unregister node 1.");
+        assert_refused(&first, "decommission 1 --dry-run --require-empty", "still has replicas");
         run(&first, "decommission 1 --no-wait")
             .contains("Cordoned node 1.")
             .contains("Stop no other voter")
             .contains("Stop it, then");
+        run(&first, "decommission 1 --dry-run --require-empty");
         let mut leaving = Running::until(&first, "decommission 1", "Stop it now");
         cluster.terminate(1);
         leaving.await_line("Node 1 is decommissioned");
