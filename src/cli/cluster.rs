@@ -229,8 +229,11 @@ fn add_admin_ports(node_commands: &mut [NodeCommand], address: &str) -> Result<(
 fn add_default_admin_ports(
     node_commands: &mut [NodeCommand],
     first: u16,
-    reserved: &[u16],
+    kafka_ports: &[u16],
+    first_registry: Option<u16>,
 ) -> Vec<UdpSocket> {
+    let registries = first_registry.into_iter().flat_map(|port| (port..=u16::MAX).take(node_commands.len()));
+    let reserved: Vec<_> = kafka_ports.iter().copied().chain(registries).collect();
     let mut claims = Vec::new();
     for plan in node_commands.iter_mut().skip(1) {
         let (id, port) = (plan.id, first + (plan.id - 1));
@@ -312,10 +315,8 @@ impl Arguments {
             Some(address) => add_admin_ports(&mut node_commands, address).map(|()| Vec::new())?,
             None if cluster.port == 0 => Vec::new(),
             None => {
-                let registry = self.node.schema_registry(environment)?.into_iter();
-                let registries = registry.flat_map(|(_, first)| (first..=u16::MAX).take(ports.len()));
-                let reserved: Vec<_> = ports.iter().copied().chain(registries).collect();
-                add_default_admin_ports(&mut node_commands, ADMIN_PORT, &reserved)
+                let registry = self.node.schema_registry(environment)?.map(|(_, first)| first);
+                add_default_admin_ports(&mut node_commands, ADMIN_PORT, &ports, registry)
             }
         };
         self.node.console(environment)?;
@@ -626,9 +627,12 @@ mod tests {
 
         let (server, other_cluster) =
             (TcpListener::bind((HOST, 0)).unwrap(), UdpSocket::bind((HOST, 0)).unwrap());
-        for taken in [server.local_addr(), other_cluster.local_addr()] {
-            let mut nodes = two();
-            add_default_admin_ports(&mut nodes, taken.unwrap().port() - 1, &[]);
+        let unbound = TcpListener::bind((HOST, 0)).unwrap().local_addr();
+        for (taken, is_of_registry) in
+            [(server.local_addr(), false), (other_cluster.local_addr(), false), (unbound, true)]
+        {
+            let (mut nodes, first) = (two(), taken.unwrap().port() - 1);
+            add_default_admin_ports(&mut nodes, first, &[], is_of_registry.then_some(first));
             assert_eq!(nodes.map(|node| node.arguments.concat()), ["", "--admin-listen=localhost:0"]);
         }
     }

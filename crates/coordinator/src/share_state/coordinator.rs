@@ -88,8 +88,16 @@ impl Coordinator<ShareStateCore> {
         let topic_partitions = self.context.topics.partition_count(key.topic_id).unwrap_or(0);
         let partition = self.partition_for(&key.coordinator_key());
         let key = key.clone();
+        let write_began_ms = matches!(request, StateRequest::Write(_)).then(|| self.clock.monotonic_ms());
         let decide = move |core: &ShareStateCore, now_ms| core.decide(now_ms, key, topic_partitions, request);
-        self.ask_partition(partition, decide).await
+        let response = self.ask_partition(partition, decide).await;
+        // Failed writes count too: they show a slow or unavailable log.
+        if let Some(began_ms) = write_began_ms {
+            let now_ms = self.clock.monotonic_ms();
+            self.context.writes.fetch_add(1, Ordering::Relaxed);
+            self.context.write_times.add(now_ms.get(), now_ms - began_ms);
+        }
+        response
     }
 
     async fn change(&self, key: &SharePartition, request: StateRequest) -> Result<(), ApiError> {
@@ -129,13 +137,7 @@ impl Coordinator<ShareStateCore> {
     /// `INVALID_REQUEST` if the share partition is not initialized, `FENCED_LEADER_EPOCH`, `FENCED_STATE_EPOCH`,
     /// `UNKNOWN_TOPIC_OR_PARTITION`, and the errors of [`Self::request`].
     pub async fn write(&self, key: &SharePartition, update: StateUpdate) -> Result<(), ApiError> {
-        let began_ms = self.clock.monotonic_ms();
-        let written = self.change(key, StateRequest::Write(update)).await;
-        let now_ms = self.clock.monotonic_ms();
-        // Failed writes count too: they show a slow or unavailable log.
-        self.context.writes.fetch_add(1, Ordering::Relaxed);
-        self.context.write_times.add(now_ms.get(), now_ms - began_ms);
-        written
+        self.change(key, StateRequest::Write(update)).await
     }
 
     /// DeleteShareGroupState. Succeeds if there is no state.

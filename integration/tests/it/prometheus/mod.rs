@@ -2,6 +2,7 @@
 //! fire when it should.
 
 mod panels;
+mod workload;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -229,6 +230,14 @@ const FIRES: &[(&str, &[(&str, &str)])] = &[
             ("kafka_controller_kafkacontroller_activecontrollercount{job=\"c\",namespace=\"b\"}", "1x30"),
             ("kafka_controller_kafkacontroller_activecontrollercount{job=\"b\"}", "0x30"),
             ("kafka_server_raftmetrics_current_state{job=\"b\",current_state=\"observer\"}", "1x30"),
+        ],
+    ),
+    (
+        "KafkaActiveController",
+        &[
+            ("kafka_controller_kafkacontroller_activecontrollercount{job=\"b\"}", "0x30"),
+            ("kafka_server_raftmetrics_current_state{job=\"b\",current_state=\"observer\"}", "1x30"),
+            ("kafka_server_raftmetrics_current_leader{job=\"b\"}", "-1x30"),
         ],
     ),
     ("KlammSinglePointOfFailure", &[("klamm_problems{kind=\"single_point_of_failure\"}", "1x30")]),
