@@ -1,5 +1,6 @@
 //! Answers the query in a DescribeCluster request. Its checks are silent: what a user may not see is no denial.
 
+use std::cell::Cell;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -88,13 +89,20 @@ fn of_node(context: &Context, query: &Query) -> Report {
     };
     report.sees_cluster = Some(on_cluster(Operation::Describe));
     if report.sees_cluster == Some(true) {
-        let sees = |kind, name: &str| context.may_silently(Operation::Describe, kind, name);
+        let is_restricted = Cell::new(false);
+        let sees = |kind, name: &str| {
+            let is_allowed = context.may_silently(Operation::Describe, kind, name);
+            is_restricted.set(is_restricted.get() || !is_allowed);
+            is_allowed
+        };
         report.problems = problems::of_node(broker, &sees).into_iter().map(|found| found.problem).collect();
         if query.diagnosis {
             let found = problems::of_cluster(broker, &sees);
-            let all = problems::of_cluster(broker, &|_, _| true).len()
-                + problems::of_node(broker, &|_, _| true).len();
-            let are_hidden = found.len() + report.problems.len() < all;
+            let all = || {
+                problems::of_cluster(broker, &|_, _| true).len()
+                    + problems::of_node(broker, &|_, _| true).len()
+            };
+            let are_hidden = is_restricted.get() && found.len() + report.problems.len() < all();
             let found = found.into_iter().filter(|found| !found.kind.is_in_metadata());
             report.cluster_problems = found.map(|found| found.problem).collect();
             report.cluster_problems.extend(are_hidden.then(|| klamm_activity::Problem {
