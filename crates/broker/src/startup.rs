@@ -27,7 +27,7 @@ use klamm_server::components::{self, Environment, tasks};
 use klamm_server::exporter::{Exporter, sampler};
 use klamm_server::faults::Faults;
 use klamm_server::net::sockets::{SocketOptions, Sockets};
-use klamm_server::node::cluster::{lifecycle, retirement};
+use klamm_server::node::cluster::{lifecycle, own_address, retirement, vote};
 use klamm_server::node::readiness::Progress;
 use klamm_server::node::security::certificates::Certificates;
 use klamm_server::node::security::grants::{self, Grants};
@@ -149,11 +149,13 @@ impl Startup {
         let (mut broker, topics, grants) = self.open(prepared).await?;
         self.service.opened(&broker.handles, &broker.progress);
         let broken = broker.broken();
+        let of_quorum = self.settings.listeners.iter().find(|own| own.kind.serves_controller());
+        let guesses_host = of_quorum.is_some_and(own_address::lacks_host);
         let joined = tokio::select! {
             biased;
             () = self.cancel.cancelled() => Err(StartError::Stopped),
             error = broken => Err(error.into()),
-            joined = broker.join(topics, grants, self.seed, self.registry) => joined,
+            joined = broker.join(topics, grants, self.seed, self.registry, guesses_host) => joined,
         };
         if let Err(error) = joined {
             broker.shutdown().await;
@@ -291,6 +293,7 @@ impl Broker {
         grants: Option<Grants>,
         seed: Option<PathBuf>,
         registry: Option<RegistryListener>,
+        guesses_host: bool,
     ) -> Result<(), StartError> {
         let handles = &self.handles;
         handles.metadata.loaded().await?;
@@ -300,6 +303,11 @@ impl Broker {
             Box::pin(grants::store(handles, grants)).await?;
         }
         let roles = handles.metadata.broker_config().roles();
+        if !roles.broker {
+            Box::pin(vote::claim(handles, &self.tasks)).await?;
+        } else if guesses_host {
+            own_address::confirmed(handles).await;
+        }
         if roles.controller {
             tasks::run_controller_registration(handles, &self.own_controller, &self.tasks);
         }

@@ -68,6 +68,12 @@ impl ControllerAnswer for kafka_protocol::messages::DescribeAclsResponse {
     }
 }
 
+impl ControllerAnswer for kafka_protocol::messages::DescribeQuorumResponse {
+    fn error_code(&self) -> i16 {
+        self.error_code
+    }
+}
+
 fn first_error(mut codes: impl Iterator<Item = i16>) -> i16 {
     codes.find(|code| *code != 0).unwrap_or(0)
 }

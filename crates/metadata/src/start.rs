@@ -176,9 +176,8 @@ pub(crate) fn quorum_config(options: &MetadataOptions) -> Config {
     Config {
         local,
         can_vote: config.roles().controller,
-        // A combined node joins after its broker is registered. Before that, another process may have its id and be
-        // a voter.
-        auto_join: config.controller_quorum_auto_join_enable && !config.roles().broker,
+        // A node calls `Quorum::join` once it knows that no other running process has its id.
+        auto_join: false,
         listener,
         bootstrap,
         initial_voters,

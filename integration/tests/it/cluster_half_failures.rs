@@ -8,7 +8,7 @@ use integration::cluster::work::{Load, under_load};
 use integration::cluster::{Cluster, Kind, Layout, PATIENCE, Voters};
 use integration::faults::Faults;
 use integration::load::Shape;
-use integration::until;
+use integration::{http, until};
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 
@@ -113,6 +113,38 @@ fn a_directory_that_starts_beside_its_replacement_retires_with_its_records() {
     assert_eq!(exit_code(&mut cluster, 2), Some(1));
     let log = cluster.node(2).log_text();
     assert!(cluster.node(2).data().join("retired").exists() && !log.contains("deleting log"), "{log}");
+}
+
+#[test]
+fn a_replaced_controller_retires_and_does_not_evict_its_successor() {
+    // The fourth process replaces the third.
+    let layout = Layout { voters: Voters::Joining, ..Layout::one(Kind::Klamm) }
+        .with_extra_nodes(3, Kind::Klamm, "controller")
+        .with_node_config(3, "initial.broker.registration.timeout.ms", "4000")
+        .with_node_config(4, "node.id", "3");
+    let mut cluster = Cluster::prepare(layout);
+    let votes = |cluster: &Cluster, id| {
+        let metrics = http::get(&format!("{}/metrics", cluster.node(id).admin_url()))?.body;
+        metrics.contains(r#"raftmetrics_current_state{current_state="follower"} 1"#).then_some(())
+    };
+    cluster.launch_all(3);
+    cluster.until("three voters", |cluster| votes(cluster, 2).and(votes(cluster, 3)));
+    cluster.freeze(3);
+    cluster.launch(4);
+    cluster.until("the replacement", |cluster| votes(cluster, 4));
+    cluster.thaw(3);
+    assert_ne!(exit_code(&mut cluster, 3), Some(0));
+
+    let marker = cluster.node(3).data().join("retired");
+    fs::remove_file(&marker).expect("the marker");
+    cluster.launch(3);
+    assert_eq!(exit_code(&mut cluster, 3), Some(1));
+    cluster.until("the vote of the replacement", |cluster| votes(cluster, 4));
+
+    cluster.kill9(4);
+    fs::remove_file(&marker).expect("the marker");
+    cluster.launch(3);
+    cluster.until("its return", |cluster| votes(cluster, 3));
 }
 
 fn exit_code(cluster: &mut Cluster, id: i32) -> Option<i32> {

@@ -4,9 +4,11 @@ use std::fs;
 use std::net::TcpListener;
 use std::process::Command;
 use std::thread;
+use std::time::Duration;
 
 use integration::cluster::{Cluster, Kind, Layout, Voters};
-use integration::{Klamm, binary};
+use integration::ports::free_port;
+use integration::{Klamm, binary, http};
 use tempfile::TempDir;
 
 /// Runs `klamm doctor`, which has to exit with this code, and returns its output.
@@ -62,6 +64,62 @@ fn a_single_point_of_failure_is_a_warning_only_in_a_cluster() {
     has(&shown, &[&format!("Warning: Losing node {owner} would lose records of orders.")]);
     assert!(shown.matches("Losing").count() == 1 && !shown.contains("All is well"), "{shown}");
     doctor(&[&cluster.bootstrap(), "--strict"], 1);
+}
+
+fn await_problem(cluster: &mut Cluster, id: i32, kind: &str, count: u32) {
+    let line = format!(r#"klamm_problems{{kind="{kind}",severity="warning"}} {count}"#);
+    let url = format!("{}/metrics", cluster.node(id).admin_url());
+    cluster.until(&line, |_| {
+        // A scrape is too costly for the usual rate of attempts.
+        thread::park_timeout(Duration::from_millis(200));
+        http::get(&url)?.body.contains(&line).then_some(())
+    });
+}
+
+#[test]
+fn problems_of_hidden_topics_are_reported_without_their_names() {
+    const HIDDEN: &str = "Topics or groups that this user may not describe have problems.";
+    let layout = Layout::one(Kind::Klamm)
+        .with_extra_nodes(1, Kind::Klamm, "broker")
+        .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .with("allow.everyone.if.no.acl.found", "true");
+    let mut cluster = Cluster::start(layout);
+    let address = cluster.node(1).address();
+    cluster.routes().create_topic("payroll", 1, 1, &[]);
+    assert!(!doctor(&[&address], 0).contains(HIDDEN));
+    let reserve =
+        format!("acls --bootstrap-server {address} --add --allow-principal User:clerk --topic payroll");
+    assert!(Command::new(binary()).args(reserve.split(' ')).output().expect("klamm runs").status.success());
+    cluster.until(HIDDEN, |_| {
+        let shown = doctor(&[&address], 0);
+        (shown.contains(HIDDEN) && !shown.contains("payroll")).then_some(())
+    });
+}
+
+#[test]
+fn a_node_whose_former_disk_has_its_vote_reports_that() {
+    let mut cluster = Cluster::start(Layout::three(Kind::Klamm, Voters::Initial));
+    await_problem(&mut cluster, 3, "not_voter", 0);
+    cluster.terminate(3);
+    cluster.replace_disk(3);
+    cluster.launch(3);
+    await_problem(&mut cluster, 3, "not_voter", 1);
+}
+
+#[test]
+fn brokers_register_wrong_addresses_as_in_kafka_and_the_others_report_them() {
+    let mut cluster = Cluster::prepare(Layout::one(Kind::Klamm).with_extra_nodes(2, Kind::Klamm, "broker"));
+    let (first, closed) = (cluster.node(1).address(), format!("127.0.0.1:{}", free_port()));
+    cluster.launch_all(1);
+    for (id, address, why) in [(2, &first, "node 1 answers there"), (3, &closed, "")] {
+        let advertised = format!("PLAINTEXT://{address}");
+        cluster.reconfigure(&[id], |layout| layout.with_node_config(id, "advertised.listeners", &advertised));
+        cluster.launch(id);
+        await_problem(&mut cluster, 1, "unreachable_broker", 1);
+        cluster.terminate(id);
+        await_problem(&mut cluster, 1, "unreachable_broker", 0);
+        has(&cluster.node(1).log_text(), &[&format!("advertise: {id} at {address} ({why}")]);
+    }
 }
 
 #[test]

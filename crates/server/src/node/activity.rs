@@ -13,6 +13,7 @@ use klamm_activity::Client;
 use klamm_activity::addresses::Addresses;
 use klamm_activity::explain::Explanation;
 use klamm_activity::history::History;
+use klamm_activity::problems::Finding;
 use klamm_activity::refusals::{Entry, Refusals, Refused};
 use klamm_base::types::TimestampMs;
 
@@ -30,6 +31,8 @@ pub struct Activity {
     pub history: Mutex<History>,
     pub(super) lags: GroupLags,
     pub(super) progress: OnceLock<Weak<Progress>>,
+    /// Set while other brokers are [unreachable](super::cluster::reachability).
+    pub(super) unreachable: Mutex<Option<Finding>>,
     connections: Mutex<HashMap<u64, Arc<dyn OpenClient>>>,
     opened: AtomicU64,
     /// Records in, bytes in and bytes out. Unlike the topic metrics they leave out what the console itself reads.
@@ -54,6 +57,7 @@ impl Activity {
             history: Mutex::default(),
             lags: GroupLags::default(),
             progress: OnceLock::new(),
+            unreachable: Mutex::default(),
             connections: Mutex::default(),
             opened: AtomicU64::new(0),
             throughput: Default::default(),

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 
 use tokio_util::task::TaskTracker;
 
-use super::retirement;
+use super::{reachability, retirement};
 use crate::node::BrokerHandles;
 use crate::node::{StartError, disk_watch};
 use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
@@ -66,6 +66,7 @@ pub fn start(
     let (stopping, fencing) = (handles.stopping.clone(), fence_while_store_fails(handles, &lifecycle));
     tasks.spawn(async move { stopping.run_until_cancelled(fencing).await });
     tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(disk_watch::run(Arc::clone(handles))));
+    tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(reachability::run(Arc::clone(handles))));
     handles.metadata.listen(Arc::new(DirectoryRegistration {
         node_id: handles.node_id,
         lifecycle: Arc::downgrade(&lifecycle),

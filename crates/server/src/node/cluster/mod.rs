@@ -11,5 +11,7 @@ pub(crate) mod leaderless;
 pub mod lifecycle;
 pub mod own_address;
 pub(crate) mod peers;
+pub(crate) mod reachability;
 pub mod retirement;
 pub(crate) mod streams_topics;
+pub mod vote;

@@ -6,17 +6,19 @@ use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
 
-use crate::node::StartError;
+use crate::node::{BrokerHandles, StartError};
 use klamm_base::process::network::local_addresses;
 use klamm_base::types::NodeId;
 use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
 use klamm_config::listener::Listener;
 use klamm_quorum::other_voters::{self, OtherVoter};
+use klamm_quorum::{ReplicaKey, Voters};
 
 /// Reserved address (RFC 5737) that stands for the default route.
 const INTERNET: &str = "192.0.2.1";
 const POLL: Duration = Duration::from_millis(250);
+const WARN_EVERY_MS: i64 = 10_000;
 
 pub fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
@@ -145,6 +147,28 @@ impl MissingRoute {
     }
 }
 
+/// Waits until the quorum has stored this voter's new host, which its leader does once it can connect. The broker must not
+/// register a guess before that. The node votes meanwhile, so an exit would only endanger the majority.
+pub async fn confirmed(handles: &BrokerHandles) {
+    let metadata = &handles.metadata;
+    let Some(own) = metadata.controller_endpoints().first() else { return };
+    let key = ReplicaKey { id: handles.node_id, directory_id: metadata.directory_id() };
+    let former = || former_host(&metadata.quorum().stored_voters()?, key, &own.host);
+    while !metadata.wait_until(&handles.clock, WARN_EVERY_MS, |_| former().is_none()).await {
+        klamm_base::warn!(
+            new = %own.host,
+            former = former().unwrap_or_default(),
+            "not serving until the active controller reaches this node's new address: check the network, or set --advertise HOST:PORT"
+        );
+    }
+}
+
+/// Stored host of this voter, if it is another one.
+fn former_host(voters: &Voters, key: ReplicaKey, host: &str) -> Option<String> {
+    let stored = voters.endpoints(key.id).first().filter(|_| voters.contains(key))?;
+    (stored.host != host).then(|| stored.host.clone())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -172,6 +196,17 @@ mod tests {
                     _ => None,
                 });
             assert_eq!(found, expected, "{configured}; {remote}");
+        }
+    }
+
+    #[test]
+    fn only_a_voter_with_a_new_host_waits_for_its_confirmation() {
+        let key = |id, directory| ReplicaKey { id, directory_id: uuid::Uuid::from_u128(directory) };
+        let mut voters = Voters::fixed("C", [(1, "old".to_owned(), 1)]);
+        voters.0.values_mut().for_each(|voter| voter.key = key(1, 7));
+        assert_eq!(former_host(&voters, key(1, 7), "new").as_deref(), Some("old"));
+        for (own, host) in [(key(1, 7), "old"), (key(1, 8), "new"), (key(2, 8), "new")] {
+            assert_eq!(former_host(&voters, own, host), None);
         }
     }
 

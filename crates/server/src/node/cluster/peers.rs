@@ -21,7 +21,11 @@ pub(crate) struct Peers {
 impl Peers {
     /// Creates a value without connections. It uses the inter-broker listener.
     pub(crate) fn new(config: &BrokerConfig, options: PeerOptions) -> Self {
-        let listener = config.inter_broker_listener_name.as_deref().unwrap_or("PLAINTEXT").to_owned();
+        let listener = config
+            .inter_broker_listener_name
+            .as_ref()
+            .unwrap_or(&config.security_inter_broker_protocol)
+            .clone();
         Self { listener, options, peers: Mutex::default() }
     }
 

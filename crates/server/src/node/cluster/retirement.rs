@@ -8,6 +8,8 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
+use uuid::Uuid;
+
 use crate::node::BrokerHandles;
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::unusable;
@@ -87,13 +89,22 @@ pub(super) async fn retire_if_refused(
 }
 
 async fn retire(handles: &BrokerHandles, successor: &BrokerImage) -> StorageError {
-    let address = successor.endpoints.first().map(|at| host_port(&at.host, at.port)).unwrap_or_default();
-    let ids: Vec<_> = successor.log_dirs.iter().copied().map(kafka_id).collect();
+    let address = successor.endpoints.first().map(|at| host_port(&at.host, at.port));
+    retire_for(handles, &successor.log_dirs, address).await
+}
+
+/// Retires the directory in favor of these, which are in use at the address.
+pub(super) async fn retire_for(
+    handles: &BrokerHandles,
+    directories: &[Uuid],
+    address: Option<String>,
+) -> StorageError {
+    let ids: Vec<_> = directories.iter().copied().map(kafka_id).collect();
     let cause = format!(
         "node {} was replaced by the directory {} at {}",
-        successor.id,
+        handles.node_id,
         ids.join(", "),
-        address.escape_debug()
+        address.unwrap_or_default().escape_debug()
     );
     let directory = handles.logs.store().directory();
     let (path, reason) = (directory.join(FILE), refusal(directory, &cause));

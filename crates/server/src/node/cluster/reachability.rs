@@ -1,0 +1,76 @@
+//! Checks once for each registration of another broker that its inter-broker address leads to it. As in Kafka, the controller
+//! stores that address unchecked, as it need not be able to connect to brokers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+
+use crate::node::BrokerHandles;
+use klamm_activity::Query;
+use klamm_activity::problems::{Finding, Kind, Names};
+use klamm_base::clock::MonotonicClock as _;
+use klamm_base::types::NodeId;
+use klamm_client::admin::nodes::{activity_request, reported};
+use klamm_metadata::Image;
+
+/// Pause before each attempt.
+const INTERVAL_MS: i64 = 3_000;
+const TIMEOUT_MS: i64 = 5_000;
+
+/// Repeats each check until it succeeds or the broker is fenced.
+pub(super) async fn run(handles: Arc<BrokerHandles>) {
+    let (metadata, clock) = (&handles.metadata, &handles.clock);
+    let (mut reached, mut failed) = (BTreeMap::new(), BTreeSet::new());
+    loop {
+        let pending = |image: &Image| -> Vec<(NodeId, i64)> {
+            let others = image.brokers.values().filter(|one| !one.fenced && one.id != handles.node_id);
+            others
+                .map(|one| (one.id, one.epoch))
+                .filter(|(id, epoch)| reached.get(id) != Some(epoch))
+                .collect()
+        };
+        metadata.wait_until(clock, i64::MAX, |image| !failed.is_empty() || !pending(image).is_empty()).await;
+        clock.sleep_for(INTERVAL_MS).await;
+        let image = metadata.image();
+        let asked = pending(&image);
+        let faults = join_all(asked.iter().map(|(id, _)| fault(&handles, &image, *id))).await;
+        let (failed_before, mut names) = (std::mem::take(&mut failed), Names::default());
+        for ((id, epoch), fault) in asked.into_iter().zip(faults) {
+            let Some(fault) = fault else {
+                reached.insert(id, epoch);
+                continue;
+            };
+            failed.insert((id, epoch));
+            // A single failure may come from a broker that has just stopped.
+            if failed_before.contains(&(id, epoch)) {
+                names.add(fault);
+            }
+        }
+        let found = (!names.is_empty()).then(|| finding(&names));
+        let known = std::mem::replace(&mut *handles.activity.unreachable.lock(), found.clone());
+        if let (None, Some(Finding { problem, .. })) = (known, found) {
+            klamm_base::warn!("{} {}", problem.cause, problem.fix);
+        }
+    }
+}
+
+/// Describes the broker unless it answers. An address on loopback or on Docker's bridge can lead to another node.
+async fn fault(handles: &BrokerHandles, image: &Image, id: NodeId) -> Option<String> {
+    let peer = handles.offset_peers.to(image, id)?;
+    let why = match peer.call(activity_request(&Query::default()), 0..=2, TIMEOUT_MS).await {
+        Ok(answered) => {
+            let other = reported(&answered.response).ok().flatten().filter(|report| report.node != id)?;
+            format!("node {} answers there", other.node)
+        }
+        Err(error) => error.to_string(),
+    };
+    Some(format!("{id} at {} ({why})", peer.address()))
+}
+
+fn finding(names: &Names) -> Finding {
+    Kind::UnreachableBroker.found(
+        format!("This node cannot reach brokers at the addresses that they advertise: {names}."),
+        "Check the network, or restart them with the right --advertise or advertised.listeners.",
+    )
+}
