@@ -432,13 +432,15 @@ impl Partition {
     ) -> IsrOutcome {
         let mut inner = self.inner.lock();
         let Role::Leader(leadership) = &mut inner.role else { return IsrOutcome::Stale };
+        let is_accepted = answer.is_ok();
         let outcome = leadership.on_isr_response(proposal, answer);
         let mut changes = self.shared.isr_changes.lock();
         match outcome {
-            IsrOutcome::Changed if proposal.is_expansion => changes.expands += 1,
-            IsrOutcome::Changed => changes.shrinks += 1,
             IsrOutcome::Refused | IsrOutcome::Retry => changes.failures += 1,
-            IsrOutcome::Stale => {}
+            IsrOutcome::Stale if !is_accepted => {}
+            // The metadata may bring an accepted change before the response does.
+            IsrOutcome::Changed | IsrOutcome::Stale if proposal.is_expansion => changes.expands += 1,
+            IsrOutcome::Changed | IsrOutcome::Stale => changes.shrinks += 1,
         }
         drop(changes);
         // The high watermark may depend on fewer replicas now.
