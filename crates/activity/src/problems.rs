@@ -40,6 +40,7 @@ kinds! {
     HangingTransaction = "hanging_transaction", WARNING;
     NotReady = "not_ready", CRITICAL;
     NotVoter = "not_voter", WARNING;
+    UnreachableBroker = "unreachable_broker", WARNING;
     FailedFollowers = "failed_followers", WARNING;
     MetadataErrors = "metadata_errors", WARNING;
     StoreFailure = "store_failure", CRITICAL;
@@ -48,6 +49,8 @@ kinds! {
     WriteStall = "write_stall", WARNING;
     TruncatedRecords = "truncated_records", CRITICAL;
     StrayLogs = "stray_logs", WARNING;
+    DamagedRecords = "damaged_records", CRITICAL;
+    StaleReplicas = "stale_replicas", WARNING;
     CertificateExpiring = "certificate_expiring", WARNING;
     CertificateExpired = "certificate_expired", CRITICAL;
     AclDryRun = "acl_dry_run", WARNING;

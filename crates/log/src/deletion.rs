@@ -21,6 +21,14 @@ pub(crate) struct Deletion {
     pub permit: Permit,
 }
 
+/// Deletes all that is stored under the id of a log.
+pub(crate) fn delete_log(ops: &mut Ops, partition: PartitionId, permit: &Permit) {
+    ops.delete(&Key::PartitionState { partition });
+    ops.delete(&Key::CoordinatorView { partition });
+    ops.note_flaws(partition, None);
+    delete_records(ops, partition, permit);
+}
+
 impl LogManager {
     /// Deletes all logs of a topic whose deletion is committed, like [`Self::delete`].
     ///
@@ -78,9 +86,7 @@ impl LogManager {
             if self.stored_log(topic_id, index).is_none() {
                 ops.delete(&Key::Partition { topic_id, partition: index });
             }
-            ops.delete(&Key::PartitionState { partition });
-            ops.delete(&Key::CoordinatorView { partition });
-            delete_records(&mut ops, partition, permit);
+            delete_log(&mut ops, partition, permit);
             // The time as a stray counts towards the seven days in which deleted records leave the disk.
             if reason == Reason::StrayExpired {
                 ops.erase_now(partition);

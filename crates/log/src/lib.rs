@@ -20,6 +20,7 @@
 //! - `retention` moves the log start, and `trim` removes what is below it. `owner` makes that, compaction and
 //!   truncation take turns.
 //! - `removal` is the gate of all deletions. `strays` and `preserve` keep what may be destroyed by mistake.
+//! - `repair` finds damaged records, and puts those of other replicas in their place.
 //! - A [`Pause`] withholds acknowledgements, so that a backup of several nodes is one point in time.
 //! - [`LogImport`] fills a log from Apache Kafka's files.
 //! - `compaction` keeps the newest record of each key in compacted topics.
@@ -44,6 +45,7 @@ mod preserve;
 mod producers;
 mod read;
 mod removal;
+mod repair;
 mod retention;
 mod role;
 mod scan;
@@ -80,6 +82,7 @@ pub use pause::Pause;
 pub use pending::PendingAppend;
 pub use read::record_at_least;
 pub use removal::{Permit, Reason, Removals, Removed};
+pub use repair::{Flaws, Patch, Replacement};
 pub use role::{FollowerAssignment, IsrChanges, ReplicaFetch};
 #[cfg(any(test, feature = "test-util"))]
 pub use simulated::{SequencedRecord, SimulatedProducers};

@@ -17,6 +17,7 @@ use super::partition::{Partition, Shared, StoredPartition};
 use super::preserve::Preservation;
 use super::producers::Producers;
 use super::removal::{Reason, Removals, Removed};
+use super::repair::Flawed;
 use super::role::IsrCandidates;
 use super::state::{PartitionState, Segment, decode_name, encode_name};
 use super::strays::{Stray, split_name};
@@ -109,6 +110,7 @@ impl LogManager {
             checkpoints: Checkpoints::default(),
             remote: OnceLock::new(),
             removals: Removals::default(),
+            flawed: Flawed::default(),
             preservation: Preservation::default(),
             gate: Arc::default(),
         });
@@ -138,6 +140,7 @@ impl LogManager {
             start_queries: Mutex::default(),
             stale_positions: Mutex::default(),
         });
+        manager.load_flaws()?;
         let recovery: Weak<dyn Recovery> = Arc::downgrade(&(Arc::clone(&manager) as Arc<dyn Recovery>));
         store.on_recovery(recovery);
         manager.expire_copies(TimestampMs::MIN);
@@ -204,17 +207,7 @@ impl LogManager {
             let state = PartitionState::new(now_ms);
             ops.put(&Key::Partition { topic_id, partition: *index }, encode_name(partition, topic));
             ops.put(&Key::PartitionState { partition }, state.encode());
-            let stored = StoredPartition {
-                topic: Arc::clone(&name),
-                topic_id,
-                index: *index,
-                id: partition,
-                state,
-                epochs: Epochs::default(),
-                producers: Producers::default(),
-                closed: VecDeque::new(),
-                cleaned_to: None,
-            };
+            let stored = StoredPartition::empty(Arc::clone(&name), topic_id, *index, partition, state);
             let new = Arc::new(Partition::new(stored, Arc::clone(&self.shared), &config));
             created.push(Arc::clone(&new));
             all.push(new);
@@ -469,7 +462,7 @@ impl Recovery for LogManager {
         for (stored, _) in read_partitions(&self.shared.store)? {
             let StoredPartition { topic_id, index, id, state, .. } = stored;
             match self.stored_log(topic_id, index) {
-                Some(partition) if partition.id() == id => partition.restore(stored),
+                Some(partition) if partition.claim_stored(id) => partition.restore(stored),
                 Some(_) | None if pending.contains(&id) => {}
                 Some(_) | None => {
                     let (name, reason) = (format!("{}-{index}", stored.topic), Reason::Unused);
@@ -480,6 +473,19 @@ impl Recovery for LogManager {
             }
         }
         Ok(())
+    }
+}
+
+impl StoredPartition {
+    pub(crate) fn empty(
+        topic: Arc<str>,
+        topic_id: Uuid,
+        index: i32,
+        id: PartitionId,
+        state: PartitionState,
+    ) -> Self {
+        let (epochs, producers, closed) = Default::default();
+        Self { topic, topic_id, index, id, state, epochs, producers, closed, cleaned_to: None }
     }
 }
 

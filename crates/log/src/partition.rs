@@ -1,7 +1,7 @@
 //! Log of one partition: its state and appends.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use arc_swap::ArcSwap;
@@ -19,6 +19,7 @@ use super::pending::PendingAppend;
 use super::preserve::Preservation;
 use super::producers::{Producers, Verdict};
 use super::removal::Removals;
+use super::repair::{Condition, Flawed};
 use super::role::{IsrCandidates, IsrChanges, Role};
 use super::settings::LogConfig;
 use super::state::{PartitionState, Segment};
@@ -59,6 +60,7 @@ pub struct Shared {
     pub isr_changes: Mutex<IsrChanges>,
     pub(crate) checkpoints: Checkpoints,
     pub(crate) removals: Removals,
+    pub(crate) flawed: Flawed,
     pub(crate) preservation: Preservation,
     pub(crate) gate: Arc<Gate>,
     /// Set if this broker has tiered storage.
@@ -82,7 +84,8 @@ pub struct Partition {
     topic: Arc<str>,
     topic_id: Uuid,
     index: i32,
-    id: PartitionId,
+    /// A [`PartitionId`]. A [replacement](crate::Replacement) changes it, under the lock.
+    pub(crate) id: AtomicU32,
     /// `topic-index`, for messages.
     name: String,
     pub shared: Arc<Shared>,
@@ -117,6 +120,7 @@ pub struct Inner {
     /// Number of truncations. Writes that were queued before a truncation do not advance the stored end.
     pub truncations: u32,
     pub(crate) owner: Owner,
+    pub(crate) condition: Condition,
     /// Start and end of the records that were last preserved, and the number of truncations then.
     pub(crate) preserved: Option<(Offset, Offset, u32)>,
     /// See [`Partition::set_fully_replicated`].
@@ -177,6 +181,7 @@ impl From<StoredPartition> for Inner {
             leaderships_ended: 0,
             truncations: 0,
             owner: Owner::default(),
+            condition: Condition::default(),
             preserved: None,
             is_fully_replicated: true,
             uncommitted_bytes: 0,
@@ -212,7 +217,7 @@ impl Partition {
             topic,
             topic_id,
             index,
-            id,
+            id: AtomicU32::new(id.0),
             tail: Tail::new(&shared.tails),
             shared,
             config: ArcSwap::from_pointee((Arc::clone(config), LogConfig::from(&**config))),
@@ -237,6 +242,8 @@ impl Partition {
         restored.role = std::mem::replace(&mut inner.role, Role::Offline);
         restored.high_watermark = inner.high_watermark.min(restored.log_end).max(restored.local_start);
         restored.owner = inner.owner.vacated();
+        restored.condition = std::mem::take(&mut inner.condition);
+        restored.condition.is_unsaved = true;
         restored.replicated_bytes = inner.replicated_bytes;
         restored.is_fully_replicated = inner.is_fully_replicated;
         (restored.leaderships_ended, restored.truncations) = (inner.leaderships_ended, inner.truncations + 1);
@@ -266,7 +273,7 @@ impl Partition {
 
     /// Returns the id under which the partition is stored.
     pub fn id(&self) -> PartitionId {
-        self.id
+        PartitionId(self.id.load(Ordering::Acquire))
     }
 
     /// Clock that dates the records.
@@ -434,15 +441,15 @@ impl Partition {
         let last_offset = base_offset + i64::from(batch.last_offset_delta());
         let mut ops = extra;
         if let Origin::Coordinator { .. } = origin {
-            put_view_end(&mut ops, self.id, last_offset + 1);
+            put_view_end(&mut ops, self.id(), last_offset + 1);
         }
         let leader_epoch = inner.leader_epoch;
         let largest_timestamp =
             self.update_state(&mut inner, &batch, base_offset, leader_epoch, config, now_ms, &mut ops);
-        ops.put(&Key::PartitionState { partition: self.id }, inner.state().encode());
+        ops.put(&Key::PartitionState { partition: self.id() }, inner.state().encode());
         let batch = with_position(batch, base_offset, leader_epoch);
         self.tail.push(base_offset, last_offset, batch.clone());
-        ops.extent(self.id, base_offset, batch, largest_timestamp);
+        ops.extent(self.id(), base_offset, batch, largest_timestamp);
         let appended = Appended {
             base_offset,
             last_offset,
@@ -468,11 +475,11 @@ impl Partition {
         let bytes = batch.len() as u64;
         let max_timestamp = batch.max_timestamp();
         let last_offset = base_offset + i64::from(batch.last_offset_delta());
-        inner.roll_if_full(self.id, bytes, max_timestamp, now_ms, config, ops);
+        inner.roll_if_full(self.id(), bytes, max_timestamp, now_ms, config, ops);
         inner.active.add(base_offset, bytes, max_timestamp, now_ms);
         let changes = inner.epochs.assign(leader_epoch, base_offset);
-        put_epochs(ops, self.id, changes);
-        inner.producers.update(batch, base_offset, self.id, ops);
+        put_epochs(ops, self.id(), changes);
+        inner.producers.update(batch, base_offset, self.id(), ops);
         inner.unsynced += last_offset + 1 - inner.log_end;
         inner.log_end = last_offset + 1;
         let largest_timestamp = (max_timestamp > inner.largest_timestamp).then_some(max_timestamp);
@@ -691,7 +698,7 @@ impl Partition {
     }
 
     pub(crate) fn stored_view_end(&self) -> Result<Option<Offset>, StorageError> {
-        let value = self.shared.store.get(&Key::CoordinatorView { partition: self.id })?;
+        let value = self.shared.store.get(&Key::CoordinatorView { partition: self.id() })?;
         Ok(value.and_then(|value| Some(Offset::from_be_bytes((*value).try_into().ok()?))))
     }
 
@@ -705,7 +712,7 @@ impl Partition {
             let inner = self.inner.lock();
             if inner.role.leadership().is_none() {
                 let mut ops = Ops::new();
-                ops.delete(&Key::CoordinatorView { partition: self.id });
+                ops.delete(&Key::CoordinatorView { partition: self.id() });
                 drop(self.shared.store.commit(ops, Durability::Process));
             }
         }
@@ -722,7 +729,7 @@ impl Partition {
         end: Offset,
         leader_epoch: LeaderEpoch,
     ) -> Result<(), StorageError> {
-        put_view_end(&mut view, self.id, end);
+        put_view_end(&mut view, self.id(), end);
         let wait = {
             // A follower may have to truncate records that the view contains.
             let inner = self.inner.lock();

@@ -131,17 +131,28 @@ impl Partition {
         let incomplete = folder.join("incomplete");
         let (mut file, mut first) = (private::create_file(&incomplete)?, None);
         let reader = self.shared.store.reader().map_err(io::Error::other)?;
-        let mut extents = reader.extents(self.id(), from);
-        while let Some((_, extent)) = extents.next_extent().map_err(io::Error::other)? {
+        let (mut extents, mut next, flaws) = (reader.extents(self.id(), from), from, self.flaws());
+        let end = self.stored_end();
+        while next < end {
+            let extent = match extents.next_extent() {
+                Ok(Some((_, extent))) => extent,
+                Ok(None) => break,
+                // What is known to be unreadable must not prevent the copy of the rest.
+                Err(error) => {
+                    flaws.hole_at(next).ok_or_else(|| io::Error::other(error))?;
+                    next += 1;
+                    extents = reader.extents(self.id(), next).unreported();
+                    continue;
+                }
+            };
             let mut skipped = 0;
-            if first.is_none() {
-                for batch in BatchView::all(&Bytes::copy_from_slice(extent)) {
-                    let batch = batch.map_err(io::Error::other)?;
-                    if batch.last_offset() >= from {
-                        first = Some(batch.base_offset());
-                        break;
-                    }
+            for batch in BatchView::all(&Bytes::copy_from_slice(extent)) {
+                let batch = batch.map_err(io::Error::other)?;
+                if batch.last_offset() < next {
                     skipped += batch.len();
+                } else {
+                    first.get_or_insert(batch.base_offset());
+                    next = batch.last_offset() + 1;
                 }
             }
             check_space(folder, extent.len() as u64)?;
@@ -152,7 +163,7 @@ impl Partition {
     }
 }
 
-fn check_space(directory: &Path, bytes: u64) -> io::Result<()> {
+pub(crate) fn check_space(directory: &Path, bytes: u64) -> io::Result<()> {
     let volume = platform::volume(directory)?;
     let fits = volume.free_bytes >= bytes + SPARE_BYTES.min(volume.total_bytes / 4);
     if fits { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }

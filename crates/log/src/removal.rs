@@ -18,7 +18,7 @@ pub enum Reason {
     Reassigned,
     /// A stray log was not assigned again in time.
     StrayExpired,
-    /// The log was never used: its creation failed, or a restore has a better replica.
+    /// The log was never used: its creation or its copying failed, or a restore has a better replica.
     Unused,
     /// Retention under the current configuration.
     Retention,
@@ -35,6 +35,8 @@ pub enum Reason {
     TieringDisabled,
     /// A remote segment is not part of the log: it is below the log start, diverged, or was never completed.
     Unreferenced,
+    /// The same write puts the records of another replica in their place: see [`repair`](super::repair).
+    Repaired,
 }
 
 impl Reason {
@@ -54,6 +56,7 @@ impl Reason {
             Self::Tiered => "tiered",
             Self::TieringDisabled => "tiering_disabled",
             Self::Unreferenced => "unreferenced",
+            Self::Repaired => "repaired",
         }
     }
 }

@@ -10,12 +10,14 @@ use uuid::Uuid;
 
 use super::image::{ConfigResource, Delta, Image, PartitionImage, ResourceType, TopicImage, may_be_tiered};
 use super::own_epoch::OwnEpoch;
+use super::recover::ShortList;
 use super::rollback::Opened;
 use klamm_base::error::StorageError;
 use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, NodeId};
 use klamm_config::dynamic::is_state;
 use klamm_config::{BrokerConfig, TopicConfig};
-use klamm_log::{CleanerSettings, FollowerAssignment, LeaderAssignment, LogManager, Partition};
+use klamm_log::{CleanerSettings, FollowerAssignment, LeaderAssignment, LogManager, Ops, Partition};
+use klamm_storage::Durability;
 
 /// Listener for published images, in their order, after they were applied to the logs. It runs on the task that
 /// follows the metadata log, and must not block.
@@ -108,13 +110,11 @@ impl Publisher {
             let store = self.logs.store();
             let directories =
                 [vec![store.properties().directory_id], super::imported::directories(store)].concat();
-            for topic in image.topics.iter() {
-                self.drop_former_replicas(&directories, topic, &configs)?;
-            }
+            self.mark_stale(image, &configs, |log, partition| self.is_former(log, partition, &directories));
             self.has_registered.store(true, Ordering::Relaxed);
         }
         if let Some(opened) = self.rollback.lock().take() {
-            opened.check(self, image);
+            opened.check(self, image, &configs);
         }
         for topic in topics.iter().filter_map(|id| image.topics.by_id(*id)) {
             self.create_missing(topic, &configs)?;
@@ -132,30 +132,43 @@ impl Publisher {
         Ok(())
     }
 
-    /// Deletes compacted logs from before this broker's start that were not the replica all along: it has been reassigned away
-    /// and back, or was on another disk than these `directories`. No tombstone has waited for such a log.
-    fn drop_former_replicas(
+    /// True for a log from before this broker's start that was not the replica all along: it has been reassigned away and
+    /// back, or the replica was on another disk than these `directories`.
+    fn is_former(&self, log: &Partition, partition: &PartitionImage, directories: &[Uuid]) -> bool {
+        let is_added_again =
+            partition.adding_replicas.contains(&self.node_id) && log.leader_epoch() < partition.leader_epoch;
+        !partition.isr.contains(&self.node_id)
+            && (is_added_again || partition.is_outside(self.node_id, directories))
+    }
+
+    /// Marks the compacted ones of some logs as stale, as no tombstone has waited for them. They stay until a leader has
+    /// served their replacement. Returns false if the marks are not durable yet.
+    pub(crate) fn mark_stale(
         &self,
-        directories: &[Uuid],
-        topic: &TopicImage,
+        image: &Image,
         configs: &TopicConfigs<'_>,
-    ) -> Result<(), StorageError> {
-        let is_former = |(number, partition): &(i32, &PartitionImage)| {
-            let is_older = |log: Arc<Partition>| {
-                let is_added_again = partition.adding_replicas.contains(&self.node_id)
-                    && log.leader_epoch() < partition.leader_epoch;
-                log.offsets().log_end > 0
-                    && (is_added_again || partition.is_outside(self.node_id, directories))
-            };
-            partition.serving_leader() >= 0
-                && ![&partition.isr, &partition.elr, &partition.last_known_elr]
-                    .iter()
-                    .any(|ids| ids.contains(&self.node_id))
-                && self.logs.get(topic.id, *number).is_some_and(is_older)
-                && configs.of(&topic.name).compacts()
-        };
-        let former: Vec<i32> = self.own(topic).filter(is_former).map(|(number, _)| number).collect();
-        if former.is_empty() { Ok(()) } else { self.logs.delete_partitions(topic.id, &former) }
+        applies: impl Fn(&Partition, &PartitionImage) -> bool,
+    ) -> bool {
+        let mut names = Vec::new();
+        for topic in image.topics.iter() {
+            for log in self.logs.stored_logs(topic.id).iter().filter(|log| log.offsets().log_end > 0) {
+                let partition = topic
+                    .partition(log.index())
+                    .filter(|one| one.replicas.len() > 1 && one.replicas.contains(&self.node_id));
+                if partition.is_some_and(|partition| applies(log, partition))
+                    && configs.of(&topic.name).compacts()
+                {
+                    log.set_stale(true);
+                    names.push(log.name().to_owned());
+                }
+            }
+        }
+        if names.is_empty() {
+            return true;
+        }
+        let effect = "they are copied from their leaders again before they rejoin the ISR";
+        klamm_base::warn!(partitions = %ShortList(&names), effect, "replicas may have missed tombstones");
+        self.logs.store().commit_blocking(Ops::new(), Durability::Disk).is_ok()
     }
 
     /// Deletes the logs that have moved away, and sets those aside that the image merely lacks.

@@ -4,19 +4,22 @@
 //! then. So a registration of this directory that is in neither place was made from a later state of the disk.
 //!
 //! The controller takes such a start for an unclean one, so each replica has to catch up. That is not enough for a
-//! compacted one: it was in sync when the others removed tombstones and transaction markers, and now lacks them. Nothing
-//! is deleted here, as the metadata does not prove that another copy still exists.
+//! compacted one: it was in sync when the others removed tombstones and transaction markers, and now lacks them. So it
+//! is marked as [stale](klamm_log::Flaws).
+//!
+//! A snapshot from within the last run looks like a power loss. A tombstone that it lacks was committed after its last
+//! append, and so still exists unless `delete.retention.ms` has passed since then.
 
 use std::fs;
 
 use uuid::Uuid;
 
 use super::image::{BrokerImage, Image};
-use super::publisher::Publisher;
+use super::publisher::{Publisher, TopicConfigs};
 use klamm_base::process::private;
-use klamm_base::types::{Offset, kafka_id};
+use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, Offset, kafka_id};
 
-/// Contains the incarnation id of the last process that may have registered.
+/// Contains the incarnation id of the last process that may have registered, and the offset of its first image.
 const FILE: &str = "last-start";
 
 /// What a directory knew when this process opened it.
@@ -26,30 +29,46 @@ pub(crate) struct Opened {
     /// End of its metadata log.
     pub log_end: Offset,
     pub previous_broker_epoch: i64,
+    pub is_unclean: bool,
 }
 
 impl Opened {
     /// A broker epoch is an offset of the metadata log, at or just before the registration.
     fn lacks(self, registered: &BrokerImage, image_offset: Offset, last_start: &str) -> bool {
+        let (last_start, checked) = last_start.split_once(' ').unwrap_or((last_start, ""));
+        // A process may have fetched the evidence, and died before its check. An empty log proves nothing.
+        let checked = checked.parse().ok().filter(|_| self.log_end < Offset::MAX);
+        let known_end =
+            checked.map_or(self.log_end, |offset: Offset| offset.saturating_add(1).min(self.log_end));
         registered.log_dirs == [self.directory_id]
-            && (self.log_end..=image_offset).contains(&registered.epoch)
+            && (known_end..=image_offset).contains(&registered.epoch)
             && registered.epoch != self.previous_broker_epoch
             && kafka_id(registered.incarnation_id) != last_start
     }
 
     /// Takes the first image, which precedes the registration. Blocks.
-    pub fn check(self, publisher: &Publisher, image: &Image) {
+    pub fn check(self, publisher: &Publisher, image: &Image, configs: &TopicConfigs<'_>) {
         let path = publisher.logs.store().directory().join(FILE);
         let last_start = fs::read_to_string(&path).unwrap_or_default();
         if image.brokers.get(&publisher.node_id).is_some_and(|one| self.lacks(one, image.offset, &last_start))
         {
-            let effect = "its compacted replicas can revive deleted keys; later records that no other replica has are missing";
-            let advice =
-                "once every partition has another replica in sync, replace this node with an empty directory";
-            klamm_base::error!(effect, advice, "the data directory was rolled back to an earlier copy");
+            let effect = "its replicas catch up or are copied again; later records that no other replica has are missing";
+            klamm_base::error!(effect, "the data directory was rolled back to an earlier copy");
+            if !publisher.mark_stale(image, configs, |_, _| true) {
+                // The next start finds no trace of this one, and marks them again.
+                return;
+            }
+        } else if self.is_unclean {
+            let replicas =
+                publisher.logs.all().into_iter().filter(|log| log.topic_id() != CLUSTER_METADATA_TOPIC_ID);
+            let age_ms =
+                publisher.logs.clock().now_ms() - replicas.map(|log| log.modified_ms()).max().unwrap_or(0);
+            publisher
+                .mark_stale(image, configs, |log, _| age_ms >= configs.of(log.topic()).delete_retention_ms);
         }
+        let start = format!("{} {}", kafka_id(publisher.incarnation_id), image.offset);
         // A node has to start on a full disk.
-        if let Err(error) = private::replace_file(&path, kafka_id(publisher.incarnation_id).as_bytes()) {
+        if let Err(error) = private::replace_file(&path, start.as_bytes()) {
             klamm_base::warn!(file = %path.display(), %error, "cannot record this start");
         }
     }
@@ -74,11 +93,15 @@ mod tests {
         let mut image = Image::empty();
         image.apply(&record.into()).unwrap();
         let lacks = |opened: Opened, last| opened.lacks(&image.brokers[&1], 60, &kafka_id(last));
-        let opened = Opened { directory_id, log_end: 50, previous_broker_epoch: 7 };
+        let opened = Opened { directory_id, log_end: 50, previous_broker_epoch: 7, is_unclean: true };
         assert!(lacks(opened, other));
         assert!(!lacks(opened, incarnation_id), "it was killed before it fetched its registration");
         assert!(!lacks(Opened { log_end: 51, ..opened }, other), "its log has the registration");
         assert!(!lacks(Opened { previous_broker_epoch: 50, ..opened }, other), "it was imported");
         assert!(!lacks(Opened { directory_id: other, ..opened }, other), "it is a new disk");
+        let fetched = |last| {
+            Opened { log_end: 61, ..opened }.lacks(&image.brokers[&1], 60, &format!("{} 6", kafka_id(last)))
+        };
+        assert!(fetched(other) && !fetched(incarnation_id), "a start was killed before its check");
     }
 }

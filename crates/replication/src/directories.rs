@@ -1,7 +1,7 @@
 //! Reports the directory of each replica to the controller (`AssignmentsManager`, KIP-858).
 //!
 //! A replica can lead only while its broker has the directory that the metadata contains for it. klamm has one
-//! directory, and reports a change in three cases:
+//! directory, and reports a change in four cases:
 //!
 //! - The broker has a new disk: until the new directory is reported, it cannot lead its former partitions.
 //! - The broker was imported from Apache Kafka, which had several directories.
@@ -9,6 +9,7 @@
 //!   [`LOST`], like replicas in a failed directory: they leave the ISR and lose their leadership at once. Partitions
 //!   without another replica in the ISR stay readable here. When there is space again, all replicas are reported with
 //!   their directory.
+//! - A single replica withdraws for its [repair](super::repair), in the same way.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -41,7 +42,7 @@ pub struct LocalDisk {
     pub node_id: NodeId,
     /// Id of its directory.
     pub directory: Uuid,
-    /// True if the store accepts records and has no damage.
+    /// True if the store accepts records, and the replica has not withdrawn.
     pub accepts_records: bool,
 }
 
@@ -89,6 +90,11 @@ impl LocalDisk {
     }
 }
 
+/// True unless the controller would elect this replica on its own, for what another disk had.
+fn needs_consent(partition: &PartitionImage, id: NodeId) -> bool {
+    !partition.isr.contains(&id) && partition.last_known_elr.first() != Some(&id)
+}
+
 /// Replicas whose directory has to be reported.
 pub(crate) struct Directories {
     directory: Uuid,
@@ -127,7 +133,7 @@ impl State {
     /// Checks topics until one request is full.
     fn next(
         &mut self,
-        local: impl Fn(&str) -> LocalDisk,
+        local: impl Fn(&str, TopicIdPartition) -> LocalDisk,
         has_records: impl Fn(TopicIdPartition) -> bool,
     ) -> Vec<ReplicaReport> {
         let Self { image, imported, topics, waiting, accepted } = self;
@@ -142,9 +148,9 @@ impl State {
                 accepted.retain(|key, _| key.topic_id != topic_id);
                 continue;
             };
-            let local = local(&topic.name);
             for (number, partition) in topic.partitions() {
                 let key = TopicIdPartition { topic_id, partition: number };
+                let local = local(&topic.name, key);
                 let partition_epoch = partition.partition_epoch;
                 let accepted_before = accepted.get(&key).copied();
                 let is_imported =
@@ -152,6 +158,10 @@ impl State {
                 let check = match local.check(image, partition) {
                     // The replica is not empty, although it is in another directory now.
                     DirectoryCheck::Defer if is_imported() => DirectoryCheck::Report(local.directory),
+                    // A former volume has returned. It may lack records, so only an unclean election may choose it.
+                    DirectoryCheck::Defer if has_records(key) && needs_consent(partition, local.node_id) => {
+                        DirectoryCheck::Report(local.directory)
+                    }
                     check @ (DirectoryCheck::Correct | DirectoryCheck::Report(_) | DirectoryCheck::Defer) => {
                         check
                     }
@@ -222,10 +232,14 @@ impl Directories {
         let mut pause_ms = RETRY_MS;
         loop {
             let current = health.borrow_and_update().clone();
-            let local = |topic: &str| LocalDisk {
+            let is_withdrawn = |key: TopicIdPartition| {
+                environment.logs.get(key.topic_id, key.partition).is_some_and(|log| log.is_withdrawn())
+            };
+            let (takes_records, takes_state) = (current.can_lead(), current.for_state().can_lead());
+            let local = |topic: &str, key| LocalDisk {
                 node_id: environment.node_id,
                 directory: self.directory,
-                accepts_records: current.is_sound() || holds_state(topic) && current.for_state().is_sound(),
+                accepts_records: (takes_records || holds_state(topic) && takes_state) && !is_withdrawn(key),
             };
             let reports = self.next(local, environment);
             if reports.is_empty() {
@@ -248,7 +262,11 @@ impl Directories {
         }
     }
 
-    fn next(&self, local: impl Fn(&str) -> LocalDisk, environment: &Environment) -> Vec<ReplicaReport> {
+    fn next(
+        &self,
+        local: impl Fn(&str, TopicIdPartition) -> LocalDisk,
+        environment: &Environment,
+    ) -> Vec<ReplicaReport> {
         let mut state = self.state.lock();
         let reports = state.next(local, |key| {
             environment.logs.get(key.topic_id, key.partition).is_some_and(|log| log.offsets().log_end > 0)
@@ -257,6 +275,12 @@ impl Directories {
             self.is_complete.send_replace(true);
         }
         reports
+    }
+
+    /// Checks a topic again after a replica has withdrawn or returned.
+    pub fn recheck(&self, topic_id: Uuid) {
+        self.state.lock().topics.insert(topic_id);
+        self.changed.notify_one();
     }
 
     /// Checks all replicas again after a change of the store's health.
@@ -411,20 +435,46 @@ mod tests {
         assert_eq!(verdict(true, &leaderless([GONE; 3])), DirectoryCheck::Defer, "the volumes may come back");
     }
 
+    /// Returns the reports for a partition without a leader, whose replica is known to be on another disk.
+    fn reported(isr: NodeId, imported: Vec<Uuid>, has_records: bool) -> Vec<Uuid> {
+        let mut image = image(&[1, 2], NO_LEADER, &[isr], [disk(1), disk(2), GONE]);
+        let (name, feature_level) = (METADATA_VERSION.to_owned(), DIRECTORIES);
+        image.apply(&FeatureLevelRecord { name, feature_level, ..Default::default() }.into()).unwrap();
+        let mut state = State { image, imported, ..State::default() };
+        state.check_all();
+        let local = LocalDisk { node_id: 3, directory: disk(3), accepts_records: true };
+        state.next(|_, _| local, |_| has_records).iter().map(|report| report.directory).collect()
+    }
+
     #[test]
     fn a_replica_from_an_imported_directory_is_reported_while_it_has_no_leader() {
-        let reported = |imported: Vec<Uuid>| {
-            let mut image = image(&[1, 2], NO_LEADER, &[3], [disk(1), disk(2), GONE]);
-            let (name, feature_level) = (METADATA_VERSION.to_owned(), DIRECTORIES);
-            image.apply(&FeatureLevelRecord { name, feature_level, ..Default::default() }.into()).unwrap();
-            let mut state = State { image, imported, ..State::default() };
-            state.check_all();
-            let reports = state
-                .next(|_| LocalDisk { node_id: 3, directory: disk(3), accepts_records: true }, |_| false);
-            reports.iter().map(|report| report.directory).collect::<Vec<_>>()
-        };
-        assert_eq!(reported(vec![disk(3), GONE]), [disk(3)]);
-        assert!(reported(vec![disk(3)]).is_empty());
+        assert_eq!(reported(3, vec![disk(3), GONE], false), [disk(3)]);
+        assert!(reported(3, vec![disk(3)], false).is_empty());
+    }
+
+    #[test]
+    fn a_returning_volume_can_be_elected_only_uncleanly() {
+        assert_eq!(reported(1, Vec::new(), true), [disk(3)]);
+        assert!(reported(1, Vec::new(), false).is_empty(), "it is empty");
+        assert!(reported(3, Vec::new(), true).is_empty(), "it would pass for the disk that was in sync");
+    }
+
+    #[test]
+    fn a_flawed_replica_withdraws_only_if_another_one_can_help() {
+        for (leader, isr, damaged, is_stale, expected) in [
+            (3, &[1, 2, 3][..], &[1][..], false, true),
+            (3, &[1, 3], &[1], false, false),
+            (3, &[3], &[], false, false),
+            (1, &[1], &[1], false, false),
+            (1, &[1], &[1], true, true),
+            (NO_LEADER, &[1], &[], true, false),
+        ] {
+            let image = image(&[], leader, isr, [1, 2, 3].map(disk));
+            let partition = image.topics.by_id(TOPIC).unwrap().partition(0).unwrap();
+            let flaws = klamm_log::Flaws { holes: vec![0..1, 5..6], is_stale };
+            let found = crate::repair::withdraws(3, &image, partition, &flaws, |id| damaged.contains(&id));
+            assert_eq!(found, expected, "{leader} {isr:?} {damaged:?} {is_stale}");
+        }
     }
 
     #[test]

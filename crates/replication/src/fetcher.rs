@@ -20,7 +20,7 @@ use super::replica_throttle::{ReplicationQuota, is_listed};
 use super::session::{FetchSession, SessionPartition};
 use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode, name};
-use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicIdPartition};
+use klamm_base::types::{LeaderEpoch, NodeId, Offset, PartitionId, TopicIdPartition};
 use klamm_client::security::PeerSecurity;
 use klamm_client::{Address, Peer, PeerOptions};
 use klamm_config::BrokerConfig;
@@ -31,8 +31,8 @@ use klamm_storage::{Durability, Health, Source};
 /// Interval in which changed log start offsets are reported to the leader.
 const REFRESH_MS: i64 = 500;
 
-/// Interval in which a throttled partition is checked again.
-const THROTTLE_MS: i64 = 100;
+/// Interval in which a throttled or withdrawn partition is checked again.
+pub(crate) const THROTTLE_MS: i64 = 100;
 
 /// Size of the records that are admitted to the store at once, unless one partition has more.
 const TURN_BYTES: usize = 1 << 20;
@@ -71,7 +71,7 @@ impl Environment {
         *self.own_epoch.lock()
     }
 
-    fn requester(&self, broker_epoch: OwnEpoch) -> Requester {
+    pub(crate) fn requester(&self, broker_epoch: OwnEpoch) -> Requester {
         Requester {
             node_id: self.node_id,
             broker_epoch,
@@ -79,7 +79,7 @@ impl Environment {
         }
     }
 
-    fn limits(&self) -> FetchLimits {
+    pub(crate) fn limits(&self) -> FetchLimits {
         FetchLimits {
             wait_max_ms: self.config.replica_fetch_wait_max_ms,
             min_bytes: self.config.replica_fetch_min_bytes,
@@ -89,7 +89,7 @@ impl Environment {
     }
 
     /// True if the fetch rate of a log is limited.
-    fn is_throttled(&self, log: &Partition) -> bool {
+    pub(crate) fn is_throttled(&self, log: &Partition) -> bool {
         let named =
             || is_listed(&log.config().follower_replication_throttled_replicas, log.index(), self.node_id);
         self.fetched.is_limited() && named()
@@ -103,6 +103,8 @@ impl Environment {
 /// Partition that is fetched.
 struct FollowedPartition {
     log: Arc<Partition>,
+    /// Id of the log as the follower knows it. A repair may change it.
+    id: PartitionId,
     follower: Follower,
     errors: Errors,
     /// Set while a task loads the state of the log from tiered storage.
@@ -195,6 +197,7 @@ impl Fetcher {
 
     /// Starts to replicate a partition from the leader of this epoch. May block on the disk.
     pub fn add(&self, key: TopicIdPartition, log: Arc<Partition>, leader_epoch: LeaderEpoch) {
+        let id = log.id();
         let (mut follower, first) = Follower::start(leader_epoch, &PartitionLog(&log));
         let mut errors = Errors::default();
         if let LogChange::Truncate(to) = first {
@@ -208,7 +211,7 @@ impl Fetcher {
             }
         }
         let mut partitions = self.partitions.lock();
-        partitions.by_key.insert(key, FollowedPartition { log, follower, errors, tiered_load: None });
+        partitions.by_key.insert(key, FollowedPartition { log, id, follower, errors, tiered_load: None });
         partitions.to_check.push(key);
         partitions.has_unflushed = true;
         drop(partitions);
@@ -322,11 +325,21 @@ impl Fetcher {
         let mut offsets_requests = Vec::new();
         let mut stalled = BTreeMap::<String, Vec<String>>::new();
         for key in std::mem::take(&mut state.to_check) {
-            let Some(FollowedPartition { log, follower, errors, .. }) = partitions.by_key.get_mut(&key)
+            let Some(FollowedPartition { log, id, follower, errors, .. }) = partitions.by_key.get_mut(&key)
             else {
                 state.session.remove(&key);
                 continue;
             };
+            if log.is_withdrawn() {
+                state.session.remove(&key);
+                // The same time for all checks in an interval, so that they do not multiply.
+                state.delayed.insert((now_ms + (THROTTLE_MS - now_ms.get().rem_euclid(THROTTLE_MS)), key));
+                errors.clear();
+                continue;
+            }
+            if std::mem::replace(id, log.id()) != *id {
+                follower.log_changed(&PartitionLog(log));
+            }
             if let Some(error) = errors.take_report(now_ms) {
                 stalled.entry(error.to_owned()).or_default().push(log.name().to_owned());
             }
@@ -437,6 +450,9 @@ impl Fetcher {
             let Some(asked) = state.session.get(&key).map(asked) else { continue };
             let Some(followed) = partitions.by_key.get_mut(&key) else { continue };
             state.to_check.push(key);
+            if followed.log.is_withdrawn() || followed.log.id() != followed.id {
+                continue;
+            }
             if let Fetched::Error(code) = answer.fetched {
                 klamm_base::debug!(partition = followed.log.name(), leader = self.leader, %code, "partition fetch failed");
                 if code == ErrorCode::OffsetMovedToTieredStorage {
@@ -521,8 +537,9 @@ impl Fetcher {
             let backoff_ms = fetcher.environment.backoff_ms();
             for (key, leader_epoch, change) in truncations {
                 let (LogChange::Truncate(to) | LogChange::ResetTo(to)) = change else { continue };
-                let is_current =
-                    |followed: &FollowedPartition| followed.follower.leader_epoch() == leader_epoch;
+                let is_current = |followed: &FollowedPartition| {
+                    followed.follower.leader_epoch() == leader_epoch && followed.log.id() == followed.id
+                };
                 let log = fetcher
                     .partitions
                     .lock()
@@ -723,7 +740,7 @@ fn asked(partition: &SessionPartition) -> FetchFrom {
     }
 }
 
-fn connect(environment: &Environment, address: Address) -> Arc<Peer> {
+pub(crate) fn connect(environment: &Environment, address: Address) -> Arc<Peer> {
     let config = &environment.config;
     let client_id = format!("broker-{}-fetcher", environment.node_id);
     let options = PeerOptions::new(&client_id, environment.clock.clone()).fixed_versions();

@@ -12,6 +12,7 @@
 //! - [`manager`]: assigns the logs of this broker to the leaders in the metadata image, each with a `fetcher`;
 //! - `isr`: sends ISR changes to the controller, and `recovery_task` the results of recoveries;
 //! - `directories`: reports the directory of each replica to the controller, and replicas that cannot be written;
+//! - `repair`: fetches the records for damaged and stale logs;
 //! - [`replica_throttle`]: limits the rate of throttled replicas.
 
 pub mod directories;
@@ -25,6 +26,7 @@ pub mod manager;
 pub mod recovery;
 mod recovery_task;
 pub mod registration;
+mod repair;
 pub mod replica_throttle;
 pub mod session;
 

@@ -14,6 +14,7 @@ use super::directories::Directories;
 use super::fetcher::{Environment, Fetcher};
 use super::isr;
 use super::recovery_task::RecoveryTask;
+use super::repair::Repairs;
 use super::replica_throttle::{ReplicationQuota, Windows, is_listed};
 use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_base::types::{LeaderEpoch, NodeId, TopicIdPartition};
@@ -52,6 +53,7 @@ pub struct ReplicaManager {
     sent: ReplicationQuota,
     directories: Directories,
     recoveries: RecoveryTask,
+    repairs: Repairs,
     state: Mutex<State>,
 }
 
@@ -134,6 +136,7 @@ impl ReplicaManager {
             sent: ReplicationQuota::new(windows),
             directories,
             recoveries: RecoveryTask::new(node_id),
+            repairs: Repairs::default(),
             state: Mutex::default(),
         })
     }
@@ -144,6 +147,13 @@ impl ReplicaManager {
         let changes = Box::pin(isr::run(Arc::clone(&self.environment), Arc::clone(&channel)));
         let recoveries = Box::pin(self.recoveries.run(&self.environment, &channel));
         stopping.run_until_cancelled(futures_util::future::join(changes, recoveries)).await;
+    }
+
+    /// Repairs damaged and stale logs. Ends when the replicas are stopped.
+    #[doc(hidden)]
+    pub async fn run_repairs(self: Arc<Self>) {
+        let repairs = Box::pin(self.repairs.run(&self.environment, &self.directories, &self.listener));
+        self.environment.stopping.run_until_cancelled(repairs).await;
     }
 
     /// Reports the directories of the replicas to the controller. Ends when the replicas are stopped.
@@ -214,11 +224,6 @@ impl ReplicaManager {
         self.environment.metadata_version.store(level, Ordering::Relaxed);
     }
 
-    fn address(&self, image: &Image, broker: NodeId) -> Option<Address> {
-        let endpoint = image.brokers.get(&broker)?.endpoint(&self.listener)?;
-        Some(Address { host: Arc::clone(&endpoint.host), port: endpoint.port })
-    }
-
     /// True if this broker is a follower of the partition.
     fn follows(&self, partition: &PartitionImage) -> bool {
         let node_id = self.environment.node_id;
@@ -243,7 +248,7 @@ impl ReplicaManager {
             if state.followed.get(&topic.id).is_some_and(|assignments| assignments.contains_key(&number)) {
                 continue;
             }
-            let Some(address) = self.address(image, partition.leader) else {
+            let Some(address) = address(image, partition.leader, &self.listener) else {
                 is_unreachable = true;
                 *state.without_address.entry(partition.leader).or_default() += 1;
                 continue;
@@ -263,6 +268,11 @@ impl ReplicaManager {
             state.unreachable.insert(topic.id);
         }
     }
+}
+
+pub(crate) fn address(image: &Image, broker: NodeId, listener: &str) -> Option<Address> {
+    let endpoint = image.brokers.get(&broker)?.endpoint(listener)?;
+    Some(Address { host: Arc::clone(&endpoint.host), port: endpoint.port })
 }
 
 impl ReplicaListener for ReplicaManager {
@@ -316,7 +326,7 @@ impl ReplicaListener for ReplicaManager {
     fn after_role_change(&self, image: &Image, topics: &BTreeSet<Uuid>) {
         let mut state = self.state.lock();
         for (leader, fetcher) in state.fetchers.iter().map(|((leader, _), fetcher)| (*leader, fetcher)) {
-            if let Some(address) = self.address(image, leader) {
+            if let Some(address) = address(image, leader, &self.listener) {
                 fetcher.set_address(address);
             }
         }
@@ -334,6 +344,7 @@ impl ReplicaListener for ReplicaManager {
             );
         }
         drop(state);
+        self.repairs.update(image, topics, &self.environment.logs);
         self.directories.update(image, topics);
         self.recoveries.update(image, topics, self.environment.clock.monotonic_ms());
     }

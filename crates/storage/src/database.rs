@@ -286,7 +286,11 @@ impl Reader {
     /// # Errors
     /// When it cannot be read.
     pub fn get(&self, key: &Key) -> Result<Option<Bytes>, StorageError> {
-        self.rocks.get(&key.encode())
+        self.rocks.get(&key.encode()).inspect_err(|error| self.note(error))
+    }
+
+    fn note(&self, error: &StorageError) {
+        self.rocks.has_damaged_state.fetch_or(matches!(error, StorageError::Damaged(_)), Ordering::Relaxed);
     }
 
     /// Iterates over a snapshot of the keys with this prefix, in order. Use [`Self::extents`] for
@@ -310,7 +314,7 @@ impl Reader {
         end: Vec<u8>,
     ) -> impl Iterator<Item = Result<(Key, Bytes), StorageError>> {
         self.rocks.scan(from, end).map(|item| {
-            let (key, value) = item?;
+            let (key, value) = item.inspect_err(|error| self.note(error))?;
             let key =
                 Key::decode(&key).ok_or_else(|| StorageError::Damaged(format!("unknown key {key:02x?}")))?;
             Ok((key, value))

@@ -28,6 +28,8 @@ pub struct Extents<'a> {
     partition: PartitionId,
     /// Generation of the cache when the iterator was created.
     generation: u64,
+    /// Offset at which a failed read is reported; `None` if it is not.
+    position: Option<Offset>,
 }
 
 impl<'a> Extents<'a> {
@@ -40,8 +42,19 @@ impl<'a> Extents<'a> {
         iterator.seek_for_prev(&key);
         if !iterator.valid() && iterator.status().is_ok() {
             iterator.seek(&key);
+        } else if !iterator.valid() {
+            // A backward seek to the first extent passes the deleted keys before it, whose SST block may be damaged.
+            iterator.seek_to_first();
+            if iterator.key().is_some_and(|first| *first <= *key) {
+                iterator.next();
+            }
+            if iterator.status().is_ok() && iterator.key().is_none_or(|next| *next > *key) {
+                iterator.seek_to_first();
+            } else {
+                iterator.seek_for_prev(&key);
+            }
         }
-        Self { rocks, iterator, is_returned: false, cache, partition, generation }
+        Self { rocks, iterator, is_returned: false, cache, partition, generation, position: Some(offset) }
     }
 
     /// Starts at the first extent whose base offset is above `offset`.
@@ -50,7 +63,14 @@ impl<'a> Extents<'a> {
         let key = Key::Extent { partition, base_offset: offset.saturating_add(1) }.encode();
         let mut iterator = rocks.iterator(key.clone(), KeyPrefix::ExtentsOf { partition }.end(), true);
         iterator.seek(&key);
-        Self { rocks, iterator, is_returned: false, cache, partition, generation }
+        Self { rocks, iterator, is_returned: false, cache, partition, generation, position: Some(offset) }
+    }
+
+    /// Keeps errors from `Store::suspects`, for the reader that examines those.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unreported(self) -> Self {
+        Self { position: None, ..self }
     }
 
     /// Returns the base offset and the batches of the next extent; `None` at the end.
@@ -63,11 +83,15 @@ impl<'a> Extents<'a> {
         }
         match self.iterator.item() {
             None => {
-                self.iterator.status().map_err(|error| self.rocks.read_error(&error))?;
+                let suspect = self.position.map(|offset| (self.partition, offset));
+                self.iterator.status().map_err(|error| self.rocks.extent_error(&error, suspect))?;
                 Ok(None)
             }
             Some((key, batches)) => match Key::decode(key) {
-                Some(Key::Extent { base_offset, .. }) => Ok(Some((base_offset, batches))),
+                Some(Key::Extent { base_offset, .. }) => {
+                    self.position = self.position.and(Some(base_offset));
+                    Ok(Some((base_offset, batches)))
+                }
                 _ => Err(StorageError::Damaged(format!("unknown key {key:02x?} in the log"))),
             },
         }

@@ -8,6 +8,10 @@ pub(crate) const COMMITS: &[u8] = b"zc";
 pub(crate) const DEAD_RANGES: &[u8] = b"zd";
 /// Prefix of the requests to rewrite every blob file with garbage. Followed by a partition id u32.
 pub(crate) const ERASURES: &[u8] = b"ze";
+/// Prefix of the notes about flawed logs. Followed by a partition id u32.
+pub(crate) const FLAWS: &[u8] = b"zf";
+/// Partition id u32 and offset i64 at which the scrub continues.
+pub(crate) const SCRUB_POSITION: &[u8] = b"zp";
 /// Prefix of the times at which blob files were first seen with garbage. Followed by the file number u64.
 pub(crate) const GARBAGE_SINCE: &[u8] = b"zg";
 /// Prefix of the blob files that are indexed. Followed by the file number u64.

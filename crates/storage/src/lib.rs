@@ -29,6 +29,7 @@ mod blob_file;
 mod blob_index;
 mod checkpoint;
 mod commits;
+mod damage;
 mod database;
 mod directory;
 mod disk_space;

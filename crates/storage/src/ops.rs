@@ -126,7 +126,7 @@ impl Ops {
         }
     }
 
-    fn push(&mut self, bytes: usize, op: Op) {
+    pub(crate) fn push(&mut self, bytes: usize, op: Op) {
         self.bytes += OP_BYTES + bytes;
         self.list.push(op);
     }

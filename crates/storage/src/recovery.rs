@@ -125,6 +125,12 @@ impl Recoverer {
         if let Some(damage) = rocks.damage() {
             self.status.set_damage(&damage);
         }
+        if rocks.has_damaged_state.load(Ordering::Relaxed) {
+            self.status.set_damaged_state();
+        }
+        if !rocks.suspects.lock().is_empty() {
+            self.status.suspected.notify_one();
+        }
         if rocks.background_errors() == 0 {
             // A write of the indexer or of reclamation does not go through the writer.
             rocks.failure().into_iter().for_each(|error| self.writer.fail(error));
@@ -133,11 +139,15 @@ impl Recoverer {
         let log = store_path(&self.directory).join("LOG");
         let cause = background_error(&log).unwrap_or_else(|| format!("see {}", log.display()));
         if self.is_damage(&cause) {
-            self.database.disable_compactions();
-            self.status.set_damage(&cause);
+            self.stop_compactions(&cause);
         }
         self.writer.fail(StorageError::Write(format!("a flush or a compaction failed: {cause}")));
         rocks.cancel_work();
+    }
+
+    fn stop_compactions(&self, damage: &str) {
+        self.database.disable_compactions();
+        self.status.set_damage(damage);
     }
 
     /// True for an error that reopening the database cannot fix: corrupt data or an unreadable part of a file. New
@@ -186,6 +196,12 @@ impl Recoverer {
     fn try_to_recover(&self) -> Result<(), StorageError> {
         #[cfg(any(test, feature = "test-util"))]
         self.database.check_refusal()?;
+        // In a busy store, a write meets the error of a compaction before the periodic check does.
+        if let Some(StorageError::Write(cause)) = self.writer.failure()
+            && cause.starts_with("Corruption")
+        {
+            self.stop_compactions(&cause);
+        }
         let needed = self.database.unflushed_bytes() + SPACE_BYTES;
         let tried = try_disk(&self.directory, needed);
         match &tried {

@@ -16,11 +16,13 @@ use super::batch::{Batch, KeyRange};
 use super::blob_file::BlobFile;
 use super::blob_index::BlobIndex;
 use super::commits::{Acknowledged, CommitFile, Tally};
+use super::damage::Suspects;
 use super::opening::{self, Opened};
 use super::pacer::Memtables;
 use super::reclaim_plan::Table;
-use super::{Durability, Memory, Usage, internal_key, options};
+use super::{Durability, Key, Memory, Usage, internal_key, options};
 use klamm_base::error::StorageError;
+use klamm_base::types::{Offset, PartitionId};
 
 pub(crate) type RawIterator<'a> = DBRawIterator<'a>;
 
@@ -33,6 +35,9 @@ const YIELD_STEP: Duration = Duration::from_millis(2);
 const RANGE_DELETIONS_MAX: u64 = 128;
 /// With more, compactions are far behind. Near RocksDB's limit for them, starting a flush blocks.
 const LEVEL_0_TABLES_MAX: usize = options::L0_FILES_BEFORE_SLOWDOWN as usize / 2;
+
+/// Further failed reads are noticed when they are repeated.
+const SUSPECTS_MAX: usize = 1_024;
 
 /// Open RocksDB database.
 pub struct Rocks {
@@ -49,8 +54,11 @@ pub struct Rocks {
     /// Since the last flush that they caused.
     range_deletions: AtomicU64,
     is_cancelled: AtomicBool,
-    /// First corruption that a read found.
+    /// First corruption that a read found outside the records.
     damage: Mutex<Option<String>>,
+    /// True if that has affected the state of logs or coordinators.
+    pub(crate) has_damaged_state: AtomicBool,
+    pub(crate) suspects: Mutex<Suspects>,
 }
 
 impl Rocks {
@@ -86,6 +94,8 @@ impl Rocks {
             range_deletions: AtomicU64::new(0),
             is_cancelled: AtomicBool::new(false),
             damage: Mutex::default(),
+            has_damaged_state: AtomicBool::new(false),
+            suspects: Mutex::default(),
         })
     }
 
@@ -113,20 +123,31 @@ impl Rocks {
         self.failure.lock().clone()
     }
 
-    /// Returns the first corruption that a read found.
+    /// Returns the first corruption that a read found outside the records.
     pub fn damage(&self) -> Option<String> {
         self.damage.lock().clone()
     }
 
-    /// Converts a read error. Corruption gets its own variant, because only a restored copy helps.
+    /// Converts a read error, and records corruption as damage of the store.
     pub(crate) fn read_error(&self, error: &rocksdb::Error) -> StorageError {
-        let text = error.to_string();
-        if error.kind() == ErrorKind::Corruption || text.contains("No such file") {
+        let error = convert_read_error(error);
+        if let StorageError::Damaged(text) = &error {
             self.damage.lock().get_or_insert_with(|| text.clone());
-            StorageError::Damaged(text)
-        } else {
-            StorageError::Read(text)
         }
+        error
+    }
+
+    /// Converts an error of a read of extents, and leaves it to their log.
+    pub(crate) fn extent_error(
+        &self,
+        error: &rocksdb::Error,
+        suspect: Option<(PartitionId, Offset)>,
+    ) -> StorageError {
+        let mut suspects = self.suspects.lock();
+        if suspects.len() < SUSPECTS_MAX {
+            suspects.extend(suspect);
+        }
+        convert_read_error(error)
     }
 
     /// Number of flushes and compactions that failed.
@@ -237,7 +258,12 @@ impl Rocks {
 
     /// Same as [`Self::get`], without a copy.
     pub(crate) fn get_pinned(&self, key: &[u8]) -> Result<Option<DBPinnableSlice<'_>>, StorageError> {
-        self.db.get_pinned(key).map_err(|error| self.read_error(&error))
+        self.db.get_pinned(key).map_err(|error| match Key::decode(key) {
+            Some(Key::Extent { partition, base_offset }) => {
+                self.extent_error(&error, Some((partition, base_offset)))
+            }
+            _ => self.read_error(&error),
+        })
     }
 
     pub fn scan(
@@ -440,6 +466,16 @@ fn write_stall(statistics: &str) -> Option<Duration> {
     let time = statistics.split_once("Cumulative stall: ")?.1.split(' ').next()?;
     let seconds = time.split(':').try_fold(0.0, |sum, part| Some(sum * 60.0 + part.parse::<f64>().ok()?))?;
     Duration::try_from_secs_f64(seconds).ok()
+}
+
+/// Corruption gets its own variant, because only another copy helps.
+fn convert_read_error(error: &rocksdb::Error) -> StorageError {
+    let text = error.to_string();
+    if error.kind() == ErrorKind::Corruption || text.contains("No such file") {
+        StorageError::Damaged(text)
+    } else {
+        StorageError::Read(text)
+    }
 }
 
 fn write_error(error: &rocksdb::Error) -> StorageError {

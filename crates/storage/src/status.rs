@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use klamm_base::error::StorageError;
 
@@ -18,8 +18,10 @@ pub struct Health {
 
     /// Reason for refusing records when the disk does not respond.
     stalled: Option<String>,
-    /// Corruption in stored data. The store still works, except for the corrupt part.
+    /// Corruption that no repair of a log removes. The store still works, except for the corrupt part.
     damage: Option<String>,
+    /// True if a read of the state of logs or coordinators has met it.
+    has_damaged_state: bool,
     /// Error of a failed write. All writes are refused until the store has recovered.
     failure: Option<StorageError>,
     /// True when the store cannot recover in this process.
@@ -44,7 +46,13 @@ impl Health {
         self.stalled.is_none() && self.failure.is_none()
     }
 
-    /// True when the store accepts records and has no corruption. Otherwise other replicas should lead.
+    /// True when the store accepts records and can read its state. Otherwise other replicas should lead.
+    #[doc(hidden)]
+    pub fn can_lead(&self) -> bool {
+        self.accepts_records() && !self.has_damaged_state
+    }
+
+    /// True when the store accepts records and has no corruption, apart from records that their logs report.
     pub fn is_sound(&self) -> bool {
         self.accepts_records() && self.damage.is_none()
     }
@@ -85,6 +93,8 @@ pub struct Status {
     health: watch::Sender<Health>,
     is_closing: Mutex<bool>,
     wake: Condvar,
+    /// Notified while failed reads of extents wait to be examined.
+    pub(crate) suspected: Notify,
 }
 
 impl Status {
@@ -160,6 +170,10 @@ impl Status {
         if is_new {
             klamm_base::error!(damage, "stored data damaged, replace the disk or restore a backup");
         }
+    }
+
+    pub(crate) fn set_damaged_state(&self) {
+        self.health.send_if_modified(|health| !std::mem::replace(&mut health.has_damaged_state, true));
     }
 
     /// Records the error that stopped all writes.

@@ -46,6 +46,15 @@ fn unmount(cluster: &Cluster, id: i32) {
     fs::rename(&data, data.with_extension("unmounted")).expect("a directory");
 }
 
+/// Copies the directory of a stopped node for [`remount`].
+fn snapshot(cluster: &Cluster, id: i32) {
+    let data = cluster.node(id).data();
+    assert_eq!(
+        shell(&format!("cp -r {} {}", data.display(), data.with_extension("unmounted").display())),
+        ""
+    );
+}
+
 /// Stops a node, and gives it the directory that [`unmount`] took.
 fn remount(cluster: &mut Cluster, id: i32) {
     cluster.terminate(id);
@@ -190,21 +199,93 @@ fn a_volume_that_is_mounted_again_does_not_revive_a_key() {
 }
 
 #[test]
-fn a_rolled_back_disk_is_reported() {
-    let cluster = &mut two_replicas("");
+fn a_rolled_back_disk_does_not_revive_a_key() {
+    revives_no_key(|cluster, replicas| {
+        if replicas.contains(&3) {
+            remount(cluster, 3);
+        } else {
+            snapshot(cluster, 3);
+            cluster.launch(3);
+            cluster.await_in_sync("t");
+        }
+    });
+}
+
+#[test]
+fn a_snapshot_from_the_last_run_does_not_revive_a_key() {
+    revives_no_key(|cluster, replicas| {
+        if replicas.contains(&3) {
+            remount(cluster, 3);
+            fs::remove_file(cluster.node(3).data().join("last-commit")).expect("the proof of a clean state");
+        } else {
+            snapshot(cluster, 3);
+            cluster.launch(3);
+            cluster.await_in_sync("t");
+            let data = cluster.node(3).data();
+            fs::copy(data.join("last-start"), data.with_extension("unmounted").join("last-start"))
+                .expect("a file");
+        }
+    });
+}
+
+#[test]
+fn a_rolled_back_disk_keeps_its_records_until_a_leader_has_served_them() {
+    let cluster = &mut two_replicas("--config cleanup.policy=compact");
     fill(cluster, "t", 0, 0);
     cluster.terminate(3);
-    let data = cluster.node(3).data();
-    assert_eq!(
-        shell(&format!("cp -r {} {}", data.display(), data.with_extension("unmounted").display())),
-        ""
-    );
+    snapshot(cluster, 3);
     cluster.launch(3);
     cluster.await_in_sync("t");
     remount(cluster, 3);
+    cluster.freeze(2);
     cluster.launch(3);
     logged(cluster, 3, "rolled back to an earlier copy");
+    logged(cluster, 3, "klamm ready");
+    cluster.kill9(2);
+    await_leader(cluster, -1);
+    let at = cluster.node(1).address();
+    shell(&format!(
+        "klamm leader-election --bootstrap-server {at} --election-type unclean --all-topic-partitions"
+    ));
+    await_leader(cluster, 3);
+    cluster.wipe(2);
+    cluster.launch(2);
+    verify(cluster, "t");
+}
+
+/// Flips a bit in the stored value that repeats this letter.
+fn flip(node: &Node, letter: u8) {
+    for entry in fs::read_dir(node.data().join("store")).expect("a store") {
+        let path = entry.expect("a file").path();
+        let mut bytes = fs::read(&path).expect("a file");
+        if let Some(at) = bytes.windows(100).position(|window| window == [letter; 100]) {
+            bytes[at + 50] ^= 1;
+            fs::write(path, bytes).expect("a file");
+        }
+    }
+}
+
+#[test]
+fn replicas_repair_each_other_and_report_the_records_that_none_has() {
+    let cluster = &mut two_replicas("--config min.insync.replicas=2");
+    let kcat = format!("kcat -b {} -t t", cluster.node(1).address());
+    let values = ["A", "B", "C", "D", "E"].map(|letter| letter.repeat(2_000));
+    values.iter().for_each(|value| assert_eq!(shell(&format!("echo {value} | {kcat} -P")), ""));
+    for (id, own) in [(2, b'C'), (3, b'D')] {
+        cluster.terminate(id);
+        [b'A', own].into_iter().for_each(|letter| flip(cluster.node(id), letter));
+    }
+    cluster.reconfigure(&[2, 3], |layout| layout.with("klamm.log.scrub.interval.ms", "1"));
+    (2..=3).for_each(|id| cluster.launch(id));
+    (2..=3).for_each(|id| _ = logged(cluster, id, "reason=\"repaired\""));
+    cluster.until("a report of only the first record", |cluster| {
+        shell(&format!("klamm doctor {}", cluster.node(1).address()))
+            .contains("t-0 at the offsets 0 to 0.")
+            .then_some(())
+    });
     cluster.await_in_sync("t");
+    assert_eq!(shell(&format!("echo new | {kcat} -P")), "");
+    assert_eq!(shell(&format!("{kcat} -C -o 1 -c 5 -q")), values[1..].join("\n") + "\nnew\n");
 }
 
 #[test]

@@ -142,9 +142,16 @@ pub struct Cleaner {
     throttle: Mutex<CleanerThrottle>,
 }
 
+impl Cleaner {
+    /// Makes a log cleanable again after its repair.
+    pub(crate) fn retry(&self, id: PartitionId) {
+        self.state.lock().uncleanable.remove(&id);
+    }
+}
+
 #[derive(Default)]
 struct State {
-    /// Logs that cannot be cleaned. They are skipped until the next start.
+    /// Logs that cannot be cleaned. They are skipped until their repair or the next start.
     uncleanable: HashSet<PartitionId>,
     dirtiest: f64,
     delay_ms: i64,
@@ -267,6 +274,7 @@ impl LogManager {
             let config = partition.log_config();
             if !config.compacts
                 || state.uncleanable.contains(&id)
+                || !partition.flaws().is_empty()
                 || partition.inner.lock().owner.work().is_some()
             {
                 continue;
@@ -305,7 +313,7 @@ impl LogManager {
                 klamm_base::error!(
                     partition = partition.name(),
                     %error,
-                    "cannot clean log, skipping it until restart"
+                    "cannot clean log, skipping it until restart or repair"
                 );
             }
         }

@@ -10,6 +10,7 @@ mod model;
 mod producers;
 mod read;
 mod removal;
+mod repair;
 mod replica;
 mod retention;
 mod time;

@@ -41,6 +41,7 @@ pub fn run_controller_registration(
 pub fn run_isr_changes(handles: &BrokerHandles, own_controller: &Arc<OwnController>, tasks: &TaskTracker) {
     let channel = controller_channel(handles, own_controller);
     tasks.spawn(Arc::clone(&handles.replicas).run_isr_changes(channel));
+    tasks.spawn(Arc::clone(&handles.replicas).run_repairs());
 }
 
 /// Spawns a task that deletes data. It waits for the metadata, without which every log has the default configuration:
@@ -63,6 +64,8 @@ pub fn run_retention(handles: &Arc<BrokerHandles>, config: &BrokerConfig, tasks:
     tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(checkpoints));
     tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(logs().run_syncs()));
     tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(logs().run_cache_expiry()));
+    let scrub = logs().run_scrub(config.number("klamm.log.scrub.interval.ms").unwrap_or(0));
+    tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(scrub));
     let check_ms = config.producer_id_expiration_check_interval_ms.into();
     spawn_cleanup(handles, tasks, logs().run_producer_id_expiration(check_ms));
     let (delay_ms, interval_ms) = (config.log_initial_task_delay_ms, config.log_retention_check_interval_ms);

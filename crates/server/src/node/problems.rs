@@ -2,12 +2,15 @@
 
 use std::sync::{Arc, Weak};
 
+use super::cluster::vote;
 use super::{BrokerHandles, lag};
 use klamm_activity::Problem;
 use klamm_activity::problems::{Finding, Kind, Names, Partitions, Replication};
 use klamm_activity::text::{self, sentence};
 use klamm_base::platform;
-use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
+use klamm_base::types::{
+    CLUSTER_METADATA_TOPIC_ID, CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC,
+};
 use klamm_config::listener::host_port;
 use klamm_log::Partition;
 use klamm_metadata::controller::topics::spread_replicas;
@@ -85,6 +88,7 @@ pub(crate) fn of_node(broker: &BrokerHandles, sees: Sees<'_>) -> Vec<Finding> {
     let mut problems = Vec::new();
     of_store(broker, &mut problems);
     of_logs(broker, &mut problems);
+    of_flaws(broker, sees, &mut problems);
     of_membership(broker, &mut problems);
     of_security(broker, &mut problems);
     problems.extend(few_replicas(broker));
@@ -183,10 +187,39 @@ fn of_logs(broker: &BrokerHandles, problems: &mut Vec<Finding>) {
     }
 }
 
-fn has_lost_vote(broker: &BrokerHandles) -> bool {
-    let metadata = &broker.metadata;
-    let voter = metadata.quorum().stored_voters().and_then(|voters| Some(voters.0.get(&broker.node_id)?.key));
-    voter.is_some_and(|key| !key.directory_id.is_nil() && key.directory_id != metadata.directory_id())
+fn of_flaws(broker: &BrokerHandles, sees: Sees<'_>, problems: &mut Vec<Finding>) {
+    let (mut damaged, mut stale) = (Names::default(), Names::default());
+    for log in broker.logs.flawed() {
+        let (flaws, is_visible) = (log.flaws(), sees(ResourceType::Topic, log.topic()));
+        if flaws.is_stale && is_visible {
+            stale.add(log.name());
+        }
+        if flaws.holes.is_empty() {
+            continue;
+        }
+        if log.topic_id() == CLUSTER_METADATA_TOPIC_ID {
+            problems.push(Kind::DamagedRecords.found(
+                format!("The node's metadata log is damaged at the offsets {}, so its next start may fail.", flaws.offsets()),
+                "In a cluster, replace the node once every partition has another replica in sync. Keep a single node \
+                 running until its records are copied elsewhere.",
+            ));
+        } else if is_visible {
+            damaged.add(format_args!("{} at the offsets {}", log.name(), flaws.offsets()));
+        }
+    }
+    if !damaged.is_empty() {
+        problems.push(Kind::DamagedRecords.found(
+            format!("Records on the node's disk are damaged: {damaged}."),
+            "Check the disk, and start the other replicas: the node repairs its own from them, or logs why it cannot. \
+             If none has the records, restore a backup, or move consumers past these offsets.",
+        ));
+    }
+    if !stale.is_empty() {
+        problems.push(Kind::StaleReplicas.found(
+            format!("Compacted replicas may have missed deletions, and stay out of sync until they are copied again: {stale}."),
+            "That needs a running leader, and disk space for a second copy. The node logs why a copy fails.",
+        ));
+    }
 }
 
 fn of_membership(broker: &BrokerHandles, problems: &mut Vec<Finding>) {
@@ -207,13 +240,14 @@ fn of_membership(broker: &BrokerHandles, problems: &mut Vec<Finding>) {
             Kind::NotVoter
                 .found(cause, "If that lasts, check that the other nodes reach its advertised address."),
         );
-    } else if has_lost_vote(broker) {
+    } else if vote::other_voter(&broker.metadata).is_some() {
         let cause =
             "Another data directory has this node's vote, so the quorum survives fewer failures.".to_owned();
         problems.push(
             Kind::NotVoter.found(cause, "Restart this node with --join and the address of another one."),
         );
     }
+    problems.extend(broker.activity.unreachable.lock().clone());
     let failed = broker.replicas.followers().failed;
     if failed > 0 {
         problems.push(Kind::FailedFollowers.found(

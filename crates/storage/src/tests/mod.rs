@@ -596,6 +596,11 @@ fn damage_files(directory: &Path, extension: &str) -> usize {
 /// RocksDB stops all writes after a compaction that finds corruption, and reopening the database would repeat it.
 #[tokio::test]
 async fn a_store_with_a_damaged_table_continues_without_compactions() {
+    continues_without_compactions(false).await;
+    continues_without_compactions(true).await;
+}
+
+async fn continues_without_compactions(is_busy: bool) {
     let directory = tempfile::tempdir().unwrap();
     // Two tables with the same keys, as a single one would not be compacted.
     for value in 0..2 {
@@ -616,6 +621,9 @@ async fn a_store_with_a_damaged_table_continues_without_compactions() {
     ops.delete_prefix(&KeyPrefix::ExtentsOf { partition: PartitionId(0) });
     store.commit(ops, Durability::Process).await.unwrap();
     drop(store.reclaim());
+    if is_busy {
+        drop(store.commit(Ops::new(), Durability::Process).await);
+    }
     // The damage is reported before the store fails and is reopened without compactions.
     let database = &store.shared.database;
     let is_reopened =
@@ -627,6 +635,7 @@ async fn a_store_with_a_damaged_table_continues_without_compactions() {
     }
     let damaged = health.wait_for(|health| health.accepts_records()).await.unwrap().clone();
     assert!(damaged.to_string().contains("block checksum mismatch"), "{damaged}");
+    assert!(damaged.can_lead(), "no replica has met the damage");
     store.reclaim().unwrap();
     store.shared.database.rocks().unwrap().wait_until_idle();
     store.shared.recoverer.check_background_errors();
@@ -665,9 +674,9 @@ async fn damaged_records_are_reported_and_others_stay_readable() {
     let store = open(directory.path()).unwrap();
     let read = store.reader().unwrap().extents(PartitionId(1), 0).next_extent().map(|_| ());
     assert!(matches!(read, Err(StorageError::Damaged(_))), "{read:?}");
-    let mut health = store.health();
-    let damaged = health.wait_for(|health| !health.is_sound()).await.unwrap().clone();
-    assert!(damaged.accepts_records(), "{damaged}");
+    store.shared.recoverer.check_background_errors();
+    assert!(store.health().borrow().is_sound(), "only the log is affected");
+    assert_eq!(store.suspects().await, [(PartitionId(1), 0)].into());
     store.commit(extent_ops(PartitionId(2), 0, 1, None), Durability::Process).await.unwrap();
     assert_eq!(extents(&store, PartitionId(2), 0).len(), 1);
 }

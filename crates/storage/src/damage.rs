@@ -1,0 +1,69 @@
+//! What the logs need to find and repair damage: where reads of extents have failed, and notes that survive a restart.
+//!
+//! Notes have internal keys, which earlier releases and snapshots ignore.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use super::ops::Op;
+use super::{Ops, Store, internal_key};
+use klamm_base::error::StorageError;
+use klamm_base::types::{Offset, PartitionId};
+
+/// Failed reads: each has an offset in the unreadable extent, or in the one before it.
+pub(crate) type Suspects = BTreeSet<(PartitionId, Offset)>;
+
+impl Ops {
+    /// Sets or removes the note about the flaws of a log.
+    #[doc(hidden)]
+    pub fn note_flaws(&mut self, partition: PartitionId, note: Option<Bytes>) {
+        let key = [internal_key::FLAWS, &partition.0.to_be_bytes()].concat();
+        match note {
+            Some(value) => self.push(value.len(), Op::Put { key, value }),
+            None => self.push(0, Op::Delete { key }),
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn note_scrub_position(&mut self, (partition, offset): (PartitionId, Offset)) {
+        let value = [&partition.0.to_be_bytes()[..], &offset.to_be_bytes()].concat().into();
+        self.push(0, Op::Put { key: internal_key::SCRUB_POSITION.to_vec(), value });
+    }
+}
+
+impl Store {
+    /// Reads the notes of [`Ops::note_flaws`].
+    #[doc(hidden)]
+    pub fn noted_flaws(&self) -> Result<Vec<(PartitionId, Bytes)>, StorageError> {
+        let (rocks, prefix) = (self.shared.database.rocks()?, internal_key::FLAWS);
+        let notes = rocks.scan(prefix.to_vec(), internal_key::end(prefix)).map(|entry| {
+            let (key, note) = entry?;
+            let id = key[prefix.len()..].try_into().map(u32::from_be_bytes);
+            let id = id.map_err(|_| StorageError::Damaged(format!("unknown key {key:02x?}")))?;
+            Ok((PartitionId(id), note))
+        });
+        notes.collect()
+    }
+
+    /// Reads the note of [`Ops::note_scrub_position`], if there is a readable one.
+    #[doc(hidden)]
+    pub fn noted_scrub_position(&self) -> Option<(PartitionId, Offset)> {
+        let note = self.shared.database.rocks().ok()?.get(internal_key::SCRUB_POSITION).ok()??;
+        let (id, offset) = note.split_first_chunk()?;
+        Some((PartitionId(u32::from_be_bytes(*id)), Offset::from_be_bytes(offset.try_into().ok()?)))
+    }
+
+    /// Waits until reads of extents have failed, and returns where. Only one task may wait.
+    #[doc(hidden)]
+    pub async fn suspects(&self) -> BTreeSet<(PartitionId, Offset)> {
+        loop {
+            let rocks = self.shared.database.rocks();
+            let found = rocks.map(|rocks| std::mem::take(&mut *rocks.suspects.lock())).unwrap_or_default();
+            if !found.is_empty() {
+                return found;
+            }
+            self.shared.status.suspected.notified().await;
+        }
+    }
+}
