@@ -32,7 +32,8 @@ use integration::report;
 use setup::Setup;
 
 const STEPS: u64 = 15;
-/// Steps of the life that CI runs, about two minutes.
+/// The life that CI runs, in about two minutes. Three of its steps are different mishaps.
+const CI_SEED: u64 = 11_681;
 const CI_STEPS: u64 = 6;
 /// Total duration of lives from which everything has to occur.
 const LONG: Duration = Duration::from_secs(3 * 3600);
@@ -133,24 +134,11 @@ fn run_and_report(test: &str, seed: u64) -> Outcome {
 
 fn seeds() -> Box<dyn Iterator<Item = u64> + Send> {
     const MINUTES: &str = "KLAMM_LIFETIME_MINUTES";
-    let first = chance::seed(MINUTES);
-    match (variable(MINUTES), variable("KLAMM_SEED")) {
-        (Some(minutes), _) => {
-            let began = Instant::now();
-            Box::new(
-                (first..).take_while(move |seed| *seed == first || began.elapsed().as_secs() < minutes * 60),
-            )
-        }
-        (None, Some(seed)) => Box::new([seed].into_iter()),
-        // Building the last release takes too long for every change.
-        (None, None) => Box::new(
-            (first..)
-                .filter(|seed| {
-                    matches!(Setup::of(*seed), Setup { upgrades: false, brokers: 3, monitored: true, .. })
-                })
-                .take(1),
-        ),
-    }
+    let Some(minutes) = variable(MINUTES) else {
+        return Box::new([variable("KLAMM_SEED").unwrap_or(CI_SEED)].into_iter());
+    };
+    let (first, began) = (chance::seed(MINUTES), Instant::now());
+    Box::new((first..).take_while(move |seed| *seed == first || began.elapsed().as_secs() < minutes * 60))
 }
 
 fn search() {
@@ -193,4 +181,14 @@ fn random_clusters_stay_safe_and_live() {
         Some(seed) => life::live(seed, &selected_steps(), env::var_os(RELEASE).map(PathBuf::from)),
         None => search(),
     }
+}
+
+/// A new choice changes what a seed stands for. Building the last release would take too long for every change.
+#[test]
+fn the_life_of_ci_is_monitored_and_needs_no_release() {
+    let setup = Setup::of(CI_SEED);
+    assert!(
+        matches!(setup, Setup { brokers: 3, as_printed: true, monitored: true, upgrades: false, .. }),
+        "{setup:?}"
+    );
 }
