@@ -138,15 +138,19 @@ pub fn klamm(line: &str) -> Result<String, String> {
     )
 }
 
-/// Repeats a command until it has taken effect, as an operator does.
-pub fn insist(line: &str, bootstrap: &str) {
+/// Repeats a command until it succeeds, as an operator does. Returns its output.
+pub fn insist(line: &str, bootstrap: &str) -> String {
     let began = Instant::now();
-    while let Err(error) =
-        klamm(&format!("{line} --bootstrap-server {bootstrap} --command-config client.properties"))
-    {
+    loop {
+        let error =
+            match klamm(&format!("{line} --bootstrap-server {bootstrap} --command-config client.properties"))
+            {
+                Ok(output) => return output,
+                Err(error) => error,
+            };
         // The response to an earlier attempt was lost.
         if ["already has", "credential that does not exist"].iter().any(|done| error.contains(done)) {
-            break;
+            return error;
         }
         assert!(began.elapsed() < COMMAND_TIME && !error.ends_with("status: 2)"), "klamm {line}: {error}");
         note("Retry", error.lines().last().unwrap_or_default());

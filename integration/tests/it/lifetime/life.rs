@@ -51,11 +51,16 @@ const STATES: [(&str, &str); 17] = [
     ("SawNoLeader", "partitions have no leader"),
 ];
 
-/// Word in every log line about damaged records or files.
-const DAMAGED: &str = "damaged";
-/// Log lines that no fault of this test justifies, apart from [`DAMAGED`] after a flipped bit.
-const FORBIDDEN: [&str; 5] =
-    ["panic", "truncating committed records", DAMAGED, "refusing to follow", "refusing clients"];
+const DAMAGED: &str = "records are damaged";
+/// Log lines that no fault of this test justifies, apart from [`DAMAGED`] on the nodes in [`Life::damaged`].
+const FORBIDDEN: [&str; 6] = [
+    "panic",
+    "truncating committed records",
+    "stored data damaged",
+    DAMAGED,
+    "refusing to follow",
+    "refusing clients",
+];
 
 /// Prints a line of the schedule.
 pub fn note(event: impl Display, detail: impl Display) {
@@ -112,7 +117,7 @@ pub struct Life {
     pub replicas: usize,
     pub min_isr_of_files: usize,
     pub has_moved: bool,
-    /// Nodes that have had a flipped bit.
+    /// Nodes that have had a flipped bit, or disk errors that may look like a bad sector.
     pub damaged: BTreeSet<i32>,
     /// Series on which the alerts were last evaluated.
     pub scraped: Scrape,

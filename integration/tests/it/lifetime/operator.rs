@@ -85,17 +85,25 @@ impl Life {
         let mut work = Work::default();
         actions.iter().for_each(|action| _ = self.begin(cluster, *action, &mut work));
         let running = self.start_commands(cluster, &work);
-        self.finish(cluster, &work, &running);
+        self.finish(cluster, &work, running);
     }
 
-    pub fn start_commands(&self, cluster: &Cluster, work: &Work) -> thread::JoinHandle<()> {
+    /// The thread returns the output of each command.
+    pub fn start_commands(&self, cluster: &Cluster, work: &Work) -> thread::JoinHandle<Vec<String>> {
         let (commands, bootstrap) = (work.commands.clone(), self.bootstrap(cluster));
-        thread::spawn(move || commands.iter().for_each(|line| insist(line, &bootstrap)))
+        thread::spawn(move || commands.iter().map(|line| insist(line, &bootstrap)).collect())
     }
 
-    pub fn finish(&mut self, cluster: &mut Cluster, work: &Work, running: &thread::JoinHandle<()>) {
+    pub fn finish(&mut self, cluster: &mut Cluster, work: &Work, running: thread::JoinHandle<Vec<String>>) {
         self.await_health(cluster);
         cluster.until(&format!("{:?}", work.commands), |_| running.is_finished().then_some(()));
+        for (line, output) in work.commands.iter().zip(running.join().expect("the commands")) {
+            // Like Kafka's tool, delete-records prints the error of a partition, and succeeds.
+            if let Some((_, error)) = output.split_once("\terror: ") {
+                note("Retry", error);
+                insist(line, &self.bootstrap(cluster));
+            }
+        }
         if let Some(id) = work.leaving {
             cluster.terminate(id);
             self.members.remove(&id);

@@ -94,7 +94,7 @@ impl Life {
         if trouble.faults.iter().any(|(fault, _)| *fault == Fault::Slow) {
             insist(&format!("topics --delete --if-exists --topic {BULK}"), &self.bootstrap(cluster));
         }
-        self.finish(cluster, &work, &running);
+        self.finish(cluster, &work, running);
     }
 
     /// `is_steady`: the cluster is healthy, and keeps its shape.
@@ -136,6 +136,9 @@ impl Life {
         for (fault, ids) in &trouble.faults {
             note(fault.name(), format!("nodes {ids:?} {}", &format!("{fault:?}")[fault.name().len()..]));
             fault.begin(cluster, ids);
+            if matches!(fault, Fault::Failing(_) | Fault::Detached) {
+                self.damaged.extend(ids);
+            }
             if *fault == Fault::Slow {
                 self.burst(cluster);
             }
