@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
+use std::time::Duration;
 
 use integration::cluster::Cluster;
 use integration::cluster::client::committed;
@@ -23,6 +24,9 @@ const MINUTES: u32 = 17;
 /// Alerts that say nothing about an outage: the machine is shared, groups are dormant, and topics may have one replica.
 const BACKGROUND: &str = "KlammBusy|KafkaConsumerGroupLag|KlammSinglePointOfFailure";
 const STRAYS: &str = "KlammStrayLogs";
+/// After a slow compaction, reclamation pauses for ten times as long. So this alert gets its delay in real time.
+const GARBAGE: &str = "KlammGarbageNotReclaimed";
+const GARBAGE_DELAY: Duration = Duration::from_mins(15);
 
 #[derive(Default)]
 pub struct Scrape {
@@ -105,7 +109,7 @@ pub fn alert_on(name: &str, id: i32) -> String {
 
 /// Selector of the alerts of which one must fire while a fault lasts; `None` if the fault need not cause an outage.
 pub fn alert_of(fault: Fault, id: i32, is_broker: bool) -> Option<String> {
-    let any = firing(&format!(r#"alertname!~"{BACKGROUND}|{STRAYS}""#));
+    let any = firing(&format!(r#"alertname!~"{BACKGROUND}|{STRAYS}|{GARBAGE}""#));
     match fault {
         Fault::Killed | Fault::Stopped | Fault::Frozen | Fault::PowerCut => Some(alert_on("KlammDown", id)),
         Fault::Mute | Fault::Deaf | Fault::Isolated => Some(any),
@@ -223,10 +227,15 @@ impl Life {
                 _ => {}
             }
             let ids = Vec::from_iter(self.members.clone());
-            self.scraped = within(cluster, "the gauges and alerts of a healed cluster", |cluster| {
-                let scrape = Scrape::of(cluster, ids.clone());
-                self.check_gauges(cluster, &ids, &scrape)?;
-                scrape.expect_none(&self.scraped, &wrong)
+            self.scraped = cluster.until_ok("reclaimed garbage", GARBAGE_DELAY, |cluster| {
+                within(cluster, "the gauges and alerts of a healed cluster", |cluster| {
+                    let scrape = Scrape::of(cluster, ids.clone());
+                    self.check_gauges(cluster, &ids, &scrape)?;
+                    match scrape.expect_none(&self.scraped, &wrong) {
+                        Err(error) if error.to_string().contains(GARBAGE) => Ok(Err(error.to_string())),
+                        result => result.map(Ok),
+                    }
+                })
             });
         }
     }
