@@ -67,7 +67,7 @@ fn hold<'a>(nodes: &[NodeId], is_outdated: bool, ask: Ask<'a>) -> Result<Vec<Hel
     })
 }
 
-/// Makes the checkpoints. Of nodes that could replace each other, the `preferred` ones stay.
+/// Makes the checkpoints. Of nodes that could replace each other, undamaged and then `preferred` ones stay.
 pub(crate) fn capture<'a>(scope: &Scope, preferred: &BTreeSet<NodeId>, ask: Ask<'a>) -> Result<Capture<'a>> {
     let Scope { live, named, committed } = scope;
     let (nodes, is_outdated) = (if named.is_empty() { live } else { named }, committed.is_none());
@@ -94,7 +94,10 @@ fn drop_redundant(held: &mut Vec<Held<'_>>, preferred: &BTreeSet<NodeId>, commit
     let Some(newest) = coverage::newest(&all) else { return };
     let mut kept: BTreeSet<NodeId> = held.iter().map(|one| one.node).collect();
     let mut candidates = Vec::from_iter(kept.clone());
-    candidates.sort_by_key(|node| (preferred.contains(node), std::cmp::Reverse(*node)));
+    let has_damage = |one: &&Held<'_>| one.listing.census.as_ref().is_some_and(|census| census.has_damage);
+    let damaged: Vec<_> = held.iter().filter(has_damage).map(|one| one.node).collect();
+    candidates
+        .sort_by_key(|node| (!damaged.contains(node), preferred.contains(node), std::cmp::Reverse(*node)));
     for candidate in candidates {
         let rest = || held.iter().filter(|one| one.node != candidate && kept.contains(&one.node));
         let copied: Vec<_> = rest().filter_map(|one| one.listing.census.as_ref()).collect();

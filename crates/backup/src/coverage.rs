@@ -13,7 +13,7 @@ use crate::repair::{Logs, PartitionKey, damaged, for_each_batch};
 use crate::report::Restored;
 use klamm_base::error::StorageError;
 use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, LeaderEpoch, NodeId, Offset, TopicPartition, kafka_id};
-use klamm_log::LogManager;
+use klamm_log::{LogManager, Partition};
 use klamm_metadata::recover::{Recovery, ShortList};
 use klamm_metadata::{Image, TopicImage};
 use klamm_records::metadata_record::Record;
@@ -27,6 +27,9 @@ pub(crate) struct Census {
     pub position: (LeaderEpoch, Offset),
     /// See [`Node::is_outdated`].
     pub is_outdated: bool,
+    /// True if the node knows of damage anywhere in its store.
+    #[serde(default)]
+    pub has_damage: bool,
     /// Names and partitions by topic id.
     pub topics: BTreeMap<String, (String, BTreeMap<i32, Replicas>)>,
 }
@@ -40,6 +43,9 @@ pub(crate) struct Replicas {
     has_log: bool,
     /// True if the node has created its log of the partition, or must have.
     has_begun: bool,
+    /// True if its log has unreadable records.
+    #[serde(default)]
+    is_damaged: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,8 +53,13 @@ enum Coverage {
     Complete,
     /// The only leader that it ever had had not begun its log, so it had no records.
     Empty,
+    Damaged,
     Behind,
     Missing,
+}
+
+pub(crate) fn has_holes(log: &Partition) -> bool {
+    !log.flaws().holes.is_empty()
 }
 
 impl Census {
@@ -56,10 +67,12 @@ impl Census {
     pub fn of(image: &Image, logs: &LogManager, unapplied: &BTreeSet<PartitionKey>) -> Self {
         let of_topic = |topic: &Arc<TopicImage>| {
             let partitions = topic.partitions().map(|(number, partition)| {
-                let has_log = logs.get(topic.id, number).is_some();
+                let log = logs.get(topic.id, number);
+                let has_log = log.is_some();
                 let replicas = Replicas {
                     in_sync: [&partition.isr[..], &partition.elr].concat(),
                     founder: (partition.partition_epoch == 0).then_some(partition.leader),
+                    is_damaged: log.is_some_and(|log| has_holes(&log)),
                     has_log,
                     has_begun: has_log || !unapplied.contains(&(topic.id, number)),
                 };
@@ -68,11 +81,14 @@ impl Census {
             (kafka_id(topic.id), (topic.name.to_string(), partitions.collect()))
         };
         let properties = logs.store().properties();
+        let health = logs.store().health().borrow().clone();
         Self {
             node: properties.node_id,
             directory_id: kafka_id(properties.directory_id),
             position: (image.epoch, image.offset),
             is_outdated: false,
+            has_damage: health.accepts_records() && !health.is_sound()
+                || logs.flawed().iter().any(|log| has_holes(log)),
             topics: image.topics.iter().map(of_topic).collect(),
         }
     }
@@ -93,6 +109,7 @@ impl Census {
                 let then = earlier.replicas(id, *number);
                 now.has_log &= then.is_some_and(|then| then.has_log);
                 now.has_begun &= then.is_some();
+                now.is_damaged |= then.is_some_and(|then| then.is_damaged);
                 now.in_sync
                     .retain(|id| *id != self.node || then.is_some_and(|then| then.in_sync.contains(id)));
             }
@@ -113,8 +130,10 @@ impl Census {
                 && newest.in_sync.contains(&one.node)
                 && own.is_some_and(|own| own.has_log && own.in_sync.contains(&one.node))
         };
-        if own().any(is_in_sync) {
+        if own().filter(|(_, own)| own.is_some_and(|own| !own.is_damaged)).any(is_in_sync) {
             Coverage::Complete
+        } else if own().any(is_in_sync) {
+            Coverage::Damaged
         } else if own()
             .any(|(one, own)| newest.founder == Some(one.node) && own.is_none_or(|own| !own.has_begun))
         {
@@ -144,6 +163,7 @@ impl Census {
         };
         let lines = [
             line(Coverage::Missing, "are missing"),
+            line(Coverage::Damaged, "have damaged records, which klamm doctor names"),
             line(Coverage::Behind, "were not in sync on the copied nodes, and lack records"),
         ];
         lines.into_iter().flatten().collect()
@@ -190,7 +210,8 @@ pub(crate) fn describe(image: &Image, chosen: &Logs, copied: &[&Census]) -> Vec<
                 partition: TopicPartition { topic: Arc::clone(&topic.name), partition: number },
                 offsets: offsets.or((coverage == Coverage::Empty).then_some(0..0)),
                 source: format!("node {source}"),
-                is_behind: [Coverage::Behind, Coverage::Missing].contains(&coverage),
+                is_behind: ![Coverage::Complete, Coverage::Empty].contains(&coverage)
+                    || log.is_some_and(|log| has_holes(log)),
             });
         }
     }

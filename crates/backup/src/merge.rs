@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::coverage::has_holes;
 use crate::error::Result;
 use crate::pace::Pace;
 use crate::repair::{Logs, logs_of};
@@ -14,8 +15,15 @@ use klamm_storage::{Durability, Key, KeyPrefix, Ops};
 const WRITE_BYTES: usize = 1 << 20;
 
 /// Chooses as an unclean election does: the latest leader epoch, then the longest log, then the first of the stores.
+/// A damaged log yields to any that has its committed records.
 pub(crate) fn choose<'a>(image: &Image, stores: impl Iterator<Item = &'a LogManager>) -> Logs {
-    let rank = |log: &Partition| (log.epochs().last().map(|(epoch, _)| *epoch), log.offsets().log_end);
+    let rank = |log: &Partition| {
+        let (offsets, is_intact) = (log.offsets(), !has_holes(log));
+        let end = if is_intact { offsets.log_end } else { offsets.high_watermark };
+        let epoch =
+            log.epochs().iter().rfind(|(_, start)| is_intact || *start < end).map(|(epoch, _)| *epoch);
+        (epoch, end, is_intact)
+    };
     let mut chosen = Logs::new();
     for (key, log) in stores.flat_map(|manager| logs_of(image, manager)) {
         if chosen.get(&key).is_none_or(|other| rank(other) < rank(&log)) {

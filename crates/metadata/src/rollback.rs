@@ -7,8 +7,7 @@
 //! compacted one: it was in sync when the others removed tombstones and transaction markers, and now lacks them. So it
 //! is marked as [stale](klamm_log::Flaws).
 //!
-//! A snapshot from within the last run looks like a power loss. A tombstone that it lacks was committed after its last
-//! append, and so still exists unless `delete.retention.ms` has passed since then.
+//! A snapshot from within the last run looks like a power loss, so every unclean start marks them too.
 
 use std::fs;
 
@@ -17,7 +16,7 @@ use uuid::Uuid;
 use super::image::{BrokerImage, Image};
 use super::publisher::{Publisher, TopicConfigs};
 use klamm_base::process::private;
-use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, Offset, kafka_id};
+use klamm_base::types::{Offset, kafka_id};
 
 /// Contains the incarnation id of the last process that may have registered, and the offset of its first image.
 const FILE: &str = "last-start";
@@ -59,12 +58,7 @@ impl Opened {
                 return;
             }
         } else if self.is_unclean {
-            let replicas =
-                publisher.logs.all().into_iter().filter(|log| log.topic_id() != CLUSTER_METADATA_TOPIC_ID);
-            let age_ms =
-                publisher.logs.clock().now_ms() - replicas.map(|log| log.modified_ms()).max().unwrap_or(0);
-            publisher
-                .mark_stale(image, configs, |log, _| age_ms >= configs.of(log.topic()).delete_retention_ms);
+            publisher.mark_stale(image, configs, |_, _| true);
         }
         let start = format!("{} {}", kafka_id(publisher.incarnation_id), image.offset);
         // A node has to start on a full disk.

@@ -11,7 +11,8 @@ use super::{Ops, Store, internal_key};
 use klamm_base::error::StorageError;
 use klamm_base::types::{Offset, PartitionId};
 
-/// Failed reads: each has an offset in the unreadable extent, or in the one before it.
+/// Failed reads: each has an offset in the unreadable extent, or in the one before it. The largest offset stands
+/// for the first extent of the next log.
 pub(crate) type Suspects = BTreeSet<(PartitionId, Offset)>;
 
 impl Ops {

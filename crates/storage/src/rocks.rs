@@ -141,7 +141,7 @@ impl Rocks {
     pub(crate) fn extent_error(
         &self,
         error: &rocksdb::Error,
-        suspect: Option<(PartitionId, Offset)>,
+        suspect: impl IntoIterator<Item = (PartitionId, Offset)>,
     ) -> StorageError {
         let mut suspects = self.suspects.lock();
         if suspects.len() < SUSPECTS_MAX {
@@ -308,11 +308,18 @@ impl Rocks {
         let mut options = ReadOptions::default();
         options.fill_cache(false);
         options.set_iterate_upper_bound(internal_key::PREFIX);
+        let mut last: Box<[u8]> = from.strip_suffix(&[0]).unwrap_or(from).into();
         for item in self.db.iterator_opt(IteratorMode::From(from, rocksdb::Direction::Forward), options) {
-            let (key, value) = item.map_err(|error| self.read_error(&error))?;
+            let (key, value) = item.map_err(|error| match Key::decode(&last) {
+                Some(Key::Extent { partition, base_offset }) => {
+                    self.extent_error(&error, [(partition, base_offset), (partition, Offset::MAX)])
+                }
+                _ => self.read_error(&error),
+            })?;
             if !entry(&key, &value)? {
                 return Ok(Some([&key[..], &[0]].concat()));
             }
+            last = key;
         }
         Ok(None)
     }

@@ -253,6 +253,19 @@ fn a_rolled_back_disk_keeps_its_records_until_a_leader_has_served_them() {
     verify(cluster, "t");
 }
 
+#[test]
+fn a_compacted_replica_that_has_missed_no_tombstone_is_not_copied() {
+    let cluster = &mut two_replicas("--config cleanup.policy=compact --config delete.retention.ms=0");
+    fill(cluster, "t", 0, 0);
+    cluster.terminate(3);
+    fill(cluster, "t", 0, 0);
+    fs::remove_file(cluster.node(3).data().join("last-commit")).expect("the proof of a clean state");
+    cluster.launch(3);
+    logged(cluster, 3, "may have missed tombstones");
+    cluster.await_in_sync("t");
+    assert!(!cluster.node(3).log_text().contains("copying the leader's log"));
+}
+
 /// Flips a bit in the stored value that repeats this letter.
 fn flip(node: &Node, letter: u8) {
     for entry in fs::read_dir(node.data().join("store")).expect("a store") {
@@ -286,6 +299,9 @@ fn replicas_repair_each_other_and_report_the_records_that_none_has() {
     cluster.await_in_sync("t");
     assert_eq!(shell(&format!("echo new | {kcat} -P")), "");
     assert_eq!(shell(&format!("{kcat} -C -o 1 -c 5 -q")), values[1..].join("\n") + "\nnew\n");
+    let (at, to) = (cluster.node(1).address(), cluster.scratch().join("backup"));
+    let refusal = shell(&format!("klamm backup {} --bootstrap-server {at}", to.display()));
+    assert!(refusal.contains("No backup was made") && refusal.contains("t-0"), "{refusal}");
 }
 
 #[test]

@@ -30,9 +30,9 @@ use super::manager::LogManager;
 use super::partition::{Inner, Partition};
 use super::removal::{Reason, Removed};
 use klamm_base::error::StorageError;
-use klamm_base::types::{Offset, PartitionId, TimestampMs};
+use klamm_base::types::{Offset, PartitionId};
 use klamm_storage::{Durability, Ops};
-pub use patch::Patch;
+pub use patch::{Patch, gapless_end};
 pub use replacement::Replacement;
 
 /// Number of holes that a message names.
@@ -129,12 +129,6 @@ impl Partition {
         inner.condition.flaws.is_stale = is_stale;
         inner.condition.is_withdrawn |= is_stale;
         self.save_flaws(&mut inner);
-    }
-
-    /// Time of the last append on this broker's clock, or of the log's creation.
-    #[doc(hidden)]
-    pub fn modified_ms(&self) -> TimestampMs {
-        self.inner.lock().active.modified_ms
     }
 
     fn save_flaws(&self, inner: &mut Inner) {

@@ -39,13 +39,19 @@ fn check_room(log: &Partition, bytes: u64) -> Result<(), StorageError> {
     store.refusal(Purpose::Records).map_or(Ok(()), Err)?;
     check_space(store.directory(), bytes).map_err(|error| {
         StorageError::Write(format!(
-            "a second copy of the log needs {} MiB: {error}",
+            "a second copy of the log needs {} MiB beside a reserve of up to 256 MiB: {error}",
             bytes.div_ceil(1 << 20)
         ))
     })
 }
 
 impl Replacement {
+    /// Deletes the copies of earlier processes, and checks that one of this log fits. Blocks.
+    pub fn make_room(logs: &LogManager, log: &Partition) -> Result<(), StorageError> {
+        logs.retry_deletions();
+        check_room(log, log.size_bytes())
+    }
+
     /// Creates an empty copy at the leader's log start. The leader has the log's records up to `common_end`. Blocks.
     pub fn begin(
         logs: &LogManager,
@@ -53,9 +59,7 @@ impl Replacement {
         start: Offset,
         common_end: Offset,
     ) -> Result<Self, StorageError> {
-        // The copy of an earlier process may still take up the space.
-        logs.retry_deletions();
-        check_room(log, log.size_bytes())?;
+        Self::make_room(logs, log)?;
         let mut next_id = logs.next_id.lock();
         let (id, mut ops) = (PartitionId(*next_id), Ops::new());
         *next_id =

@@ -50,14 +50,17 @@ impl LogManager {
     /// Waits for failed reads, and records their holes.
     pub(crate) async fn examine_suspects(&self) {
         let suspects = self.store().suspects().await;
-        let logs = self.all();
+        let mut logs = self.all();
         let examined = spawn_blocking(move || {
-            for log in logs {
-                let id = log.id();
-                for (_, offset) in suspects.range((id, Offset::MIN)..=(id, Offset::MAX)) {
+            logs.retain(|log| log.local_start() < log.stored_end());
+            logs.sort_by_cached_key(|log| log.id());
+            for (id, offset) in suspects {
+                let log = logs.get(logs.partition_point(|log| (log.id(), Offset::MAX) <= (id, offset)));
+                if let Some(log) = log {
+                    let offset = if log.id() == id { offset } else { 0 };
                     let mut is_first = true;
                     // After an error, the next failed read leads here again.
-                    let _ = log.verify(*offset, |_| std::mem::take(&mut is_first));
+                    let _ = log.verify(offset, |_| std::mem::take(&mut is_first));
                 }
             }
         });

@@ -89,6 +89,14 @@ async fn a_failed_read_leaves_a_hole_that_lasts_until_its_records_are_deleted() 
 }
 
 #[tokio::test]
+async fn damage_that_the_verification_of_a_backup_finds_is_left_to_its_log() {
+    let world = damaged(&[0, 2, 4], &[2], LARGE).await;
+    assert!(world.logs().store().verify_from(&[], u64::MAX).is_err());
+    world.logs().examine_suspects().await;
+    assert_eq!(holes(&world.partition()), "2 to 3");
+}
+
+#[tokio::test]
 async fn a_patch_takes_only_the_same_batches_and_is_written_only_as_a_whole() {
     let mut world = damaged(&[0, 2, 4, 6], &[2, 4], LARGE).await;
     let log = world.partition();
