@@ -53,7 +53,6 @@ impl TopicMetrics {
             (&table::MESSAGES_IN_TOTAL, &self.messages_in),
             (&table::BYTES_IN_TOTAL, &self.bytes_in),
             (&table::BYTES_OUT_TOTAL, &self.bytes_out),
-            (&table::REPLICATION_BYTES_OUT_TOTAL, &self.replication_bytes_out),
             (&table::TOTAL_PRODUCE_REQUESTS_TOTAL, &self.produce_requests),
             (&table::TOTAL_FETCH_REQUESTS_TOTAL, &self.fetch_requests),
             (&table::FAILED_PRODUCE_REQUESTS_TOTAL, &self.failed_produce_requests),
@@ -67,6 +66,10 @@ impl TopicMetrics {
             ),
         ] {
             sheet.put(metric, &[topic], count.get());
+        }
+        // Kafka has a single series, so dashboards add up all that they find. A total would count each byte twice.
+        if !topic.is_empty() {
+            sheet.put(&table::REPLICATION_BYTES_OUT_TOTAL, &[topic], self.replication_bytes_out.get());
         }
     }
 }

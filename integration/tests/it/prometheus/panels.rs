@@ -222,9 +222,10 @@ fn panels_and_alerts_agree_with_the_kafka_api() {
     let _member = Background(member.spawn().expect("kcat starts"));
     await_agreement(cluster, prometheus);
     await_alerts(cluster, prometheus, "KlammSinglePointOfFailure");
-    cluster.until("a total of the replicated bytes beside those of the topics", |_| {
-        let out = "kafka_server_brokertopicmetrics_replicationbytesout_total";
-        sum(prometheus, &format!(r#"sum({out}{{topic=""}}) == sum({out}{{topic!=""}})"#))
+    cluster.until("as many replicated bytes out as in", |_| {
+        let bytes =
+            |way| sum(prometheus, &format!("kafka_server_brokertopicmetrics_replicationbytes{way}_total"));
+        (0.9..1.5).contains(&(bytes("out")? / bytes("in")?)).then_some(())
     });
 
     cluster.terminate(3);
