@@ -8,6 +8,7 @@ use super::claims::PENDING;
 use super::history::{Entry, History, Password, Verifier, has_grants};
 use super::is_member;
 use crate::Image;
+use crate::command::CredentialChange;
 use klamm_security::sasl::scram::{Credential, Hash};
 
 /// Differences from Apache Kafka's handling of the change.
@@ -54,4 +55,12 @@ pub(crate) fn effects(
         history.ended_entry([hash].into_iter().chain(removed), is_written_by_options || is_removed_by_options)
     });
     Effects { is_void, removed, ended: ended.flatten() }
+}
+
+/// True if an administrator sets or deletes a mechanism, but the user of the options has only the other.
+pub fn misses_password(image: &Image, history: &History, change: &CredentialChange) -> bool {
+    history.named_by().any(|node| is_member(image, node))
+        && !history.credentials.is_empty()
+        && history.credentials.keys().all(|hash| hash.code() != change.mechanism)
+        && !change.new.as_ref().is_some_and(|new| history.is_granted(&new.salt))
 }

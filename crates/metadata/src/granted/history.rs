@@ -3,7 +3,7 @@
 //! | rest of the key | value | written by |
 //! |---|---|---|
 //! | `given.<node>` | the [`Verifier`] of the node's options | that node, before it changes a credential |
-//! | `edited.<node>` | the fingerprint of `ended` when the node's options last changed | that node, with `given` |
+//! | `edited.<node>` | the fingerprint of `ended` when the node's options last changed on the same disk | that node, with `given` |
 //! | `applied.<node>` | the same as `given` | that node, afterwards |
 //! | `upgraded.<node>` | the same, at its first start after a release that recorded no ended credentials | that node, once |
 //! | `directory.<node>` | the id of its data directory | that node, afterwards |

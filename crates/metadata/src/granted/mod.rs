@@ -22,6 +22,7 @@ use crate::Image;
 use klamm_base::types::NodeId;
 use klamm_security::sasl::scram::{Hash, ITERATIONS_MIN};
 
+pub use api::misses_password;
 pub use history::{History, Password, users};
 pub use start::{Outcome, Start};
 

@@ -639,6 +639,23 @@ fn a_node_that_is_rebuilt_with_its_upgrade_keeps_a_user_whom_another_names() {
 }
 
 #[test]
+fn new_disks_with_stale_files_do_not_vouch_for_each_other() {
+    let mut world = World::after(&[TWO, &[(1, Some('b')), (2, Some('b'))]].concat());
+    world.directory = uuid::Uuid::max();
+    assert_eq!([1, 2].map(|node| world.start(node, Some('a'))), [Outcome::Outdated; 2]);
+}
+
+#[test]
+fn a_change_that_leaves_a_password_of_the_other_mechanism_is_noticed() {
+    let mut world = World::after(TWO);
+    world.api(Sha256, Some('x'));
+    for (hash, password) in HASHES.into_iter().flat_map(|hash| [(hash, Some('y')), (hash, None)]) {
+        let change = world.change(hash, password);
+        assert_eq!(misses_password(&world.controller.image, &world.history(), &change), hash == Sha512);
+    }
+}
+
+#[test]
 fn the_stored_keys_never_change() {
     let mut world = World::new();
     for (node, password) in [(1, Some('a')), (2, Some('a')), (1, None)] {

@@ -8,6 +8,8 @@ use crate::api::outcome::{code_and_message, text};
 use klamm_base::error::ApiError;
 use klamm_metadata::command::{CredentialChange, NewCredential};
 use klamm_metadata::controller::{Decision, credentials};
+use klamm_metadata::granted::claims::Claims;
+use klamm_metadata::granted::{History, misses_password};
 use klamm_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 use klamm_records::metadata_record::Record;
 use klamm_security::acl::Operation;
@@ -57,32 +59,25 @@ async fn alter(
     changes: Vec<CredentialChange>,
 ) -> Result<Vec<(String, Result<(), ApiError>)>, ApiError> {
     let passwords = context.broker.logins.granted.get().cloned().unwrap_or_default();
+    let node_id = context.broker.node_id;
     let decided = context.broker.metadata.ask(move |context| {
         let Decision { records, reply } = credentials::alter(context, &changes, &passwords);
-        // Users who lack the credential to delete, but have the other.
-        let stored = &context.image.security;
+        let claims = Claims::of(context.image, node_id);
         let missed = changes.iter().filter(|change| {
-            change.new.is_none()
+            misses_password(context.image, &History::of(context.image, &claims, &change.user), change)
                 && reply.iter().any(|(user, result)| *user == change.user && result.is_ok())
-                && stored.credential(change.mechanism, &change.user).is_none()
-                && stored.credentials_of(&change.user).next().is_some()
         });
         let missed: Vec<_> = missed.map(|change| change.user.clone()).collect();
         Decision { reply: (reply, records.clone(), changes, missed), records }
     });
-    let (results, records, changes, missed) = decided.await?;
-    for user in missed {
-        klamm_base::warn!(
-            ?user,
-            "the SCRAM credential to delete does not exist, but that of the other mechanism does"
-        );
-    }
+    let (results, records, changes, mut missed) = decided.await?;
     let name = |code| Hash::from_code(code).map(|hash| Mechanism::Scram(hash).name());
     for record in &records {
         if let Record::UserScramCredential(set) = record {
             klamm_base::info!(user = ?set.name, mechanism = name(set.mechanism), "stored SCRAM credential");
         } else if let Record::RemoveUserScramCredential(removed) = record {
             let (user, mechanism) = (&removed.name, name(removed.mechanism));
+            missed.retain(|other| other != user);
             if changes.iter().any(|change| change.user == *user && change.mechanism == removed.mechanism) {
                 klamm_base::info!(?user, mechanism, "removed SCRAM credential");
             } else {
@@ -93,6 +88,12 @@ async fn alter(
                 );
             }
         }
+    }
+    for user in missed {
+        klamm_base::warn!(
+            ?user,
+            "the password of the other SCRAM mechanism still works: to end it, replace or delete that credential"
+        );
     }
     Ok(results)
 }
