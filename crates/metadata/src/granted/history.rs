@@ -3,7 +3,7 @@
 //! | rest of the key | value | written by |
 //! |---|---|---|
 //! | `given.<node>` | the [`Verifier`] of the node's options | that node, before it changes a credential |
-//! | `edited.<node>` | the fingerprint of `ended` when the node's options last changed on the same disk | that node, with `given` |
+//! | `edited.<node>` | the fingerprint of `ended` when the node's options last changed, or `none` if its disk did too | that node, with `given` |
 //! | `applied.<node>` | the same as `given` | that node, afterwards |
 //! | `upgraded.<node>` | the same, at its first start after a release that recorded no ended credentials | that node, once |
 //! | `directory.<node>` | the id of its data directory | that node, afterwards |
@@ -158,8 +158,9 @@ impl History {
         (format!("{}given.{node}", prefix(&self.user)), options.encode())
     }
 
-    pub(super) fn edited_entry(&self, node: NodeId) -> Option<Entry> {
-        (!self.ended.is_empty()).then(|| (format!("{}edited.{node}", prefix(&self.user)), self.version()))
+    pub(super) fn edited_entry(&self, node: NodeId, is_same_disk: bool) -> Option<Entry> {
+        let value = if is_same_disk { self.version() } else { "none".to_owned() };
+        (!self.ended.is_empty()).then(|| (format!("{}edited.{node}", prefix(&self.user)), value))
     }
 
     /// True if the node's options have changed since a credential last ended.

@@ -69,7 +69,7 @@ impl<P: Password> Start<P> {
         if self.is_recorded() {
             return Vec::new();
         }
-        let edited = self.before.edited_entry(self.node).filter(|_| !self.is_new());
+        let edited = self.before.edited_entry(self.node, !self.is_new());
         edited.into_iter().chain([self.before.given_entry(self.node, &self.options)]).collect()
     }
 
