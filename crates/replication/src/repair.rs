@@ -191,10 +191,10 @@ impl Turn<'_> {
         if partition.isr.contains(&node_id) && self.job.replacement.is_none() {
             return Ok(1_000);
         }
-        if log.flaws().is_stale && !self.job.is_outdated {
+        if log.flaws().is_stale && !self.job.is_outdated && !log.is_verified_in(partition.leader_epoch) {
             self.job.is_outdated = !self.has_missed_nothing(partition).await?;
             if !self.job.is_outdated {
-                log.set_stale(false);
+                log.set_verified_in(partition.leader_epoch);
                 self.settle(repairs, directories);
                 return Ok(0);
             }
@@ -211,7 +211,7 @@ impl Turn<'_> {
     fn settle(&self, repairs: &Repairs, directories: &Directories) {
         let (log, node_id, image) = (self.log, self.environment.node_id, repairs.image.lock());
         let partition = partition_of(&image, key_of(log));
-        // It was elected, or has missed nothing.
+        // It was elected, or has caught up.
         let is_in_sync = |one: &PartitionImage| {
             one.serving_leader() >= 0 && one.isr.contains(&node_id) && image.can_lead(one, node_id)
         };
@@ -222,7 +222,8 @@ impl Turn<'_> {
         let min_isr = usize::try_from(log.config().min_insync_replicas).unwrap_or(1);
         let is_needed = |one: &PartitionImage| one.isr.iter().filter(|id| **id != node_id).count() < min_isr;
         let must_stay = self.job.lacks_room && partition.is_some_and(is_needed);
-        let (flaws, is_damaged) = (log.flaws(), |id| must_stay || self.job.damaged.contains_key(&id));
+        let (mut flaws, is_damaged) = (log.flaws(), |id| must_stay || self.job.damaged.contains_key(&id));
+        flaws.is_stale &= !partition.is_some_and(|one| log.is_verified_in(one.leader_epoch));
         let wanted =
             partition.map_or(!flaws.is_empty(), |one| withdraws(node_id, &image, one, &flaws, is_damaged));
         if log.set_withdrawn(wanted) {

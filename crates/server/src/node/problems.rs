@@ -211,12 +211,13 @@ fn of_flaws(broker: &BrokerHandles, sees: Sees<'_>, problems: &mut Vec<Finding>)
         problems.push(Kind::DamagedRecords.found(
             format!("Records on the node's disk are damaged: {damaged}."),
             "Check the disk, and start the other replicas: the node repairs its own from them, or logs why it cannot. \
-             If none has the records, restore a backup, or move consumers past these offsets.",
+             If tiered storage has the records, lower local.retention.ms. If no copy is left, restore a backup, or \
+             move consumers past these offsets.",
         ));
     }
     if !stale.is_empty() {
         problems.push(Kind::StaleReplicas.found(
-            format!("Compacted replicas may have missed deletions, and stay out of sync until they are copied again: {stale}."),
+            format!("Compacted replicas may have missed deletions, and stay out of sync until they are verified or copied again: {stale}."),
             "That needs a running leader, and disk space for a second copy. The node logs why a copy fails.",
         ));
     }
