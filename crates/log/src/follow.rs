@@ -45,7 +45,7 @@ impl Partition {
         let config = self.config_now();
         let now_ms = self.shared.clock.now_ms();
         let mut inner = self.inner.lock();
-        if inner.condition.flaws.is_stale && inner.condition.verified_in != Some(from.leader_epoch) {
+        if inner.condition.flaws.is_stale {
             return Err(AppendError::with(ErrorCode::NotLeaderOrFollower, "the log has to be copied again"));
         }
         match &mut inner.role {

@@ -82,7 +82,7 @@ pub use pause::Pause;
 pub use pending::PendingAppend;
 pub use read::record_at_least;
 pub use removal::{Permit, Reason, Removals, Removed};
-pub use repair::{Flaws, Patch, Replacement, gapless_end};
+pub use repair::{Flaws, Patch, Replacement};
 pub use role::{FollowerAssignment, IsrChanges, ReplicaFetch};
 #[cfg(any(test, feature = "test-util"))]
 pub use simulated::{SequencedRecord, SimulatedProducers};

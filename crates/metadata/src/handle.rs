@@ -684,7 +684,6 @@ fn rollback_check(options: &MetadataOptions, boot: &BootState) -> Option<Opened>
         // An empty log is that of a new or imported directory, and proves nothing.
         log_end: log.map(|log| log.offsets().log_end).filter(|end| *end > 0).unwrap_or(Offset::MAX),
         previous_broker_epoch: boot.previous_broker_epoch(),
-        is_unclean: !boot.kept_everything(),
     })
 }
 

@@ -166,7 +166,7 @@ impl Publisher {
         if names.is_empty() {
             return true;
         }
-        let effect = "they are verified or copied again before they rejoin the ISR";
+        let effect = "they are copied again before they rejoin the ISR";
         klamm_base::warn!(partitions = %ShortList(&names), effect, "replicas may have missed tombstones");
         self.logs.store().commit_blocking(Ops::new(), Durability::Disk).is_ok()
     }

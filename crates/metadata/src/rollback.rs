@@ -7,7 +7,7 @@
 //! compacted one: it was in sync when the others removed tombstones and transaction markers, and now lacks them. So it
 //! is marked as [stale](klamm_log::Flaws).
 //!
-//! A snapshot from within the last run looks like a power loss, so every unclean start marks them too.
+//! A snapshot from within the last run looks like a power loss, and is not detected.
 
 use std::fs;
 
@@ -28,7 +28,6 @@ pub(crate) struct Opened {
     /// End of its metadata log.
     pub log_end: Offset,
     pub previous_broker_epoch: i64,
-    pub is_unclean: bool,
 }
 
 impl Opened {
@@ -57,8 +56,6 @@ impl Opened {
                 // The next start finds no trace of this one, and marks them again.
                 return;
             }
-        } else if self.is_unclean {
-            publisher.mark_stale(image, configs, |_, _| true);
         }
         let start = format!("{} {}", kafka_id(publisher.incarnation_id), image.offset);
         // A node has to start on a full disk.
@@ -87,7 +84,7 @@ mod tests {
         let mut image = Image::empty();
         image.apply(&record.into()).unwrap();
         let lacks = |opened: Opened, last| opened.lacks(&image.brokers[&1], 60, &kafka_id(last));
-        let opened = Opened { directory_id, log_end: 50, previous_broker_epoch: 7, is_unclean: true };
+        let opened = Opened { directory_id, log_end: 50, previous_broker_epoch: 7 };
         assert!(lacks(opened, other));
         assert!(!lacks(opened, incarnation_id), "it was killed before it fetched its registration");
         assert!(!lacks(Opened { log_end: 51, ..opened }, other), "its log has the registration");

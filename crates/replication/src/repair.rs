@@ -2,7 +2,6 @@
 //!
 //! A hole is patched at once if any running replica has its records. Otherwise, and if the log is stale, the replica
 //! [withdraws]: it leaves the ISR, and copies the leader's log. The logs take turns, a few fetches at a time.
-//! A stale log needs no copy if the leader has removed nothing that it lacks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -23,7 +22,7 @@ use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::error::{ErrorCode, StorageError, name};
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicIdPartition};
 use klamm_client::Peer;
-use klamm_log::{Flaws, LeaderResponse, LogManager, Ops, Partition, Patch, Replacement, gapless_end};
+use klamm_log::{Flaws, LeaderResponse, LogManager, Ops, Partition, Patch, Replacement};
 use klamm_metadata::image::{Image, PartitionImage};
 use klamm_storage::Source;
 
@@ -35,8 +34,6 @@ const WARN_FROM_MS: i64 = 1_600;
 /// Number of copies that grow at the same time, and the fetches of each in one turn.
 const COPIES_MAX: usize = 2;
 const FETCHES_PER_TURN: usize = 8;
-/// A stale log that is further behind is copied without a verification.
-const VERIFYING_FETCHES_MAX: usize = 1_024;
 /// Reads from any replica, and reports no position (`FetchRequest.DEBUGGING_REPLICA_ID`).
 const ANY_REPLICA_READER: NodeId = -2;
 
@@ -80,8 +77,6 @@ struct Job {
     /// Other replicas, each with an offset that it could not read.
     damaged: BTreeMap<NodeId, Offset>,
     is_unpatchable: bool,
-    /// True if the leader has compacted records that the stale log lacks.
-    is_outdated: bool,
     lacks_room: bool,
     replacement: Option<Arc<Replacement>>,
 }
@@ -188,18 +183,7 @@ impl Turn<'_> {
         };
         self.job.replacement.take_if(|replacement| !replacement.is_valid());
         // The leader keeps its tombstones only for a replica that is out of sync.
-        if partition.isr.contains(&node_id) && self.job.replacement.is_none() {
-            return Ok(1_000);
-        }
-        if log.flaws().is_stale && !self.job.is_outdated && !log.is_verified_in(partition.leader_epoch) {
-            self.job.is_outdated = !self.has_missed_nothing(partition).await?;
-            if !self.job.is_outdated {
-                log.set_verified_in(partition.leader_epoch);
-                self.settle(repairs, directories);
-                return Ok(0);
-            }
-        }
-        if self.job.replacement.is_none() && !may_copy {
+        if self.job.replacement.is_none() && (!may_copy || partition.isr.contains(&node_id)) {
             return Ok(1_000);
         }
         let copied = self.copy(partition).await;
@@ -211,7 +195,7 @@ impl Turn<'_> {
     fn settle(&self, repairs: &Repairs, directories: &Directories) {
         let (log, node_id, image) = (self.log, self.environment.node_id, repairs.image.lock());
         let partition = partition_of(&image, key_of(log));
-        // It was elected, or has caught up.
+        // It was elected, or has missed nothing.
         let is_in_sync = |one: &PartitionImage| {
             one.serving_leader() >= 0 && one.isr.contains(&node_id) && image.can_lead(one, node_id)
         };
@@ -222,8 +206,7 @@ impl Turn<'_> {
         let min_isr = usize::try_from(log.config().min_insync_replicas).unwrap_or(1);
         let is_needed = |one: &PartitionImage| one.isr.iter().filter(|id| **id != node_id).count() < min_isr;
         let must_stay = self.job.lacks_room && partition.is_some_and(is_needed);
-        let (mut flaws, is_damaged) = (log.flaws(), |id| must_stay || self.job.damaged.contains_key(&id));
-        flaws.is_stale &= !partition.is_some_and(|one| log.is_verified_in(one.leader_epoch));
+        let (flaws, is_damaged) = (log.flaws(), |id| must_stay || self.job.damaged.contains_key(&id));
         let wanted =
             partition.map_or(!flaws.is_empty(), |one| withdraws(node_id, &image, one, &flaws, is_damaged));
         if log.set_withdrawn(wanted) {
@@ -349,32 +332,6 @@ impl Turn<'_> {
             }
             own = common;
         }
-    }
-
-    /// True if the leader still has every committed record that this log lacks, so that it can simply catch up.
-    async fn has_missed_nothing(&mut self, partition: &PartitionImage) -> Outcome<bool> {
-        let (_, mut offset) = self.compare(partition).await?;
-        for _ in 0..VERIFYING_FETCHES_MAX {
-            let answer = self.fetch(partition.leader, offset, Some((partition.leader_epoch, -1))).await?;
-            match answer.fetched {
-                Fetched::Error(ErrorCode::OffsetOutOfRange) => break,
-                Fetched::Error(code) => {
-                    return Err(format!(
-                        "broker {} cannot serve offset {offset}: {}",
-                        partition.leader,
-                        name(code)
-                    ));
-                }
-                Fetched::Records { .. } | Fetched::Diverging { .. } => {}
-            }
-            match gapless_end(&answer.records, offset) {
-                // A fetch from there would admit this replica to the ISR.
-                Some(end) if end >= answer.high_watermark => return Ok(true),
-                Some(end) if end > offset => offset = end,
-                Some(_) | None => break,
-            }
-        }
-        Ok(false)
     }
 
     /// Returns `None` if the leader has deleted the damaged records.

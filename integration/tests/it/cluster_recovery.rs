@@ -212,23 +212,6 @@ fn a_rolled_back_disk_does_not_revive_a_key() {
 }
 
 #[test]
-fn a_snapshot_from_the_last_run_does_not_revive_a_key() {
-    revives_no_key(|cluster, replicas| {
-        if replicas.contains(&3) {
-            remount(cluster, 3);
-            fs::remove_file(cluster.node(3).data().join("last-commit")).expect("the proof of a clean state");
-        } else {
-            snapshot(cluster, 3);
-            cluster.launch(3);
-            cluster.await_in_sync("t");
-            let data = cluster.node(3).data();
-            fs::copy(data.join("last-start"), data.with_extension("unmounted").join("last-start"))
-                .expect("a file");
-        }
-    });
-}
-
-#[test]
 fn a_rolled_back_disk_keeps_its_records_until_a_leader_has_served_them() {
     let cluster = &mut two_replicas("--config cleanup.policy=compact");
     fill(cluster, "t", 0, 0);
@@ -254,16 +237,15 @@ fn a_rolled_back_disk_keeps_its_records_until_a_leader_has_served_them() {
 }
 
 #[test]
-fn a_compacted_replica_that_has_missed_no_tombstone_is_not_copied() {
+fn a_compacted_replica_only_catches_up_after_an_unclean_shutdown() {
     let cluster = &mut two_replicas("--config cleanup.policy=compact --config delete.retention.ms=0");
     fill(cluster, "t", 0, 0);
     cluster.terminate(3);
     fill(cluster, "t", 0, 0);
     fs::remove_file(cluster.node(3).data().join("last-commit")).expect("the proof of a clean state");
     cluster.launch(3);
-    logged(cluster, 3, "may have missed tombstones");
     cluster.await_in_sync("t");
-    assert!(!cluster.node(3).log_text().contains("copying the leader's log"));
+    assert!(!cluster.node(3).log_text().contains("may have missed tombstones"));
 }
 
 /// Flips a bit in the stored value that repeats this letter.

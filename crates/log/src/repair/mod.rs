@@ -30,9 +30,9 @@ use super::manager::LogManager;
 use super::partition::{Inner, Partition};
 use super::removal::{Reason, Removed};
 use klamm_base::error::StorageError;
-use klamm_base::types::{LeaderEpoch, Offset, PartitionId};
+use klamm_base::types::{Offset, PartitionId};
 use klamm_storage::{Durability, Ops};
-pub use patch::{Patch, gapless_end};
+pub use patch::Patch;
 pub use replacement::Replacement;
 
 /// Number of holes that a message names.
@@ -93,8 +93,6 @@ pub(crate) struct Condition {
     /// True if a failed write may have lost the note of the flaws.
     pub is_unsaved: bool,
     is_withdrawn: bool,
-    /// Epoch of the leader that has all that the stale log lacks. Another leader may have compacted more.
-    pub verified_in: Option<LeaderEpoch>,
     /// Id, flaws and point of divergence of the log before its last replacement, in case that write fails.
     replaced: Option<Box<(PartitionId, Flaws, Offset)>>,
 }
@@ -124,25 +122,13 @@ impl Partition {
         std::mem::replace(&mut self.inner.lock().condition.is_withdrawn, is_withdrawn) != is_withdrawn
     }
 
-    /// Sets whether the log is stale, and queues the write of that. A stale log accepts records only of a verified leader.
+    /// Sets whether the log is stale, and queues the write of that. A stale log accepts no records of a leader.
     #[doc(hidden)]
     pub fn set_stale(&self, is_stale: bool) {
         let mut inner = self.inner.lock();
         inner.condition.flaws.is_stale = is_stale;
         inner.condition.is_withdrawn |= is_stale;
-        inner.condition.verified_in = None;
         self.save_flaws(&mut inner);
-    }
-
-    /// Lets a stale log catch up with the leader of this epoch.
-    #[doc(hidden)]
-    pub fn set_verified_in(&self, epoch: LeaderEpoch) {
-        self.inner.lock().condition.verified_in = Some(epoch);
-    }
-
-    #[doc(hidden)]
-    pub fn is_verified_in(&self, epoch: LeaderEpoch) -> bool {
-        self.inner.lock().condition.verified_in == Some(epoch)
     }
 
     fn save_flaws(&self, inner: &mut Inner) {

@@ -41,13 +41,6 @@ fn is_whole(batch: &BatchView) -> bool {
     batch.record_count() > 0 && batch.record_count() - 1 == batch.last_offset_delta()
 }
 
-/// Returns the end of batches that have a record at every offset from `from` on; `None` if compaction has removed one.
-pub fn gapless_end(batches: &Bytes, from: Offset) -> Option<Offset> {
-    BatchView::all(batches).map_while(Result::ok).try_fold(from, |next, batch| {
-        (batch.base_offset() == next && is_whole(&batch)).then(|| batch.last_offset().saturating_add(1))
-    })
-}
-
 impl Patch {
     /// Returns `None` if the cleaner has been at the hole.
     pub fn begin(log: &Arc<Partition>, hole: Range<Offset>) -> Option<Self> {

@@ -201,19 +201,3 @@ async fn a_log_stays_as_it_is_until_its_replacement_is_complete_and_stored() {
         assert!(reader.extents(unused, 0).next_extent().unwrap().is_none(), "{end}");
     }
 }
-
-#[tokio::test]
-async fn a_stale_log_follows_only_the_verified_leader_and_only_until_a_restart() {
-    let mut world = World::new();
-    let accepts = |log: &Arc<Partition>, leader_epoch| {
-        log.append_as_follower(&LeaderResponse { leader_epoch, ..LeaderResponse::default() }, Ops::new())
-            .is_ok()
-    };
-    let log = follower(&world);
-    log.set_stale(true);
-    log.set_verified_in(1);
-    assert_eq!([1, 2].map(|epoch| accepts(&log, epoch)), [true, false]);
-    drop(log);
-    world.reopen();
-    assert!(world.partition().flaws().is_stale && !world.partition().is_verified_in(1));
-}
