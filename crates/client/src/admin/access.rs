@@ -41,16 +41,21 @@ pub fn upsertion(user: &str, hash: Hash, iterations: NonZeroU32, password: &str)
         .with_salt(Bytes::copy_from_slice(&salt))
 }
 
-/// Changes credentials in the cluster.
+/// Changes credentials in the cluster. Returns the warnings of the controller.
 pub async fn alter_credentials(
     cluster: &Cluster,
     upsertions: Vec<ScramCredentialUpsertion>,
     deletions: Vec<ScramCredentialDeletion>,
-) -> Result<(), Failure> {
+) -> Result<Vec<String>, Failure> {
     let request =
         AlterUserScramCredentialsRequest::default().with_upsertions(upsertions).with_deletions(deletions);
     let response = cluster.ask_controller(request).await?;
-    response.results.iter().try_for_each(|result| check(result.error_code, result.error_message.as_deref()))
+    response
+        .results
+        .iter()
+        .try_for_each(|result| check(result.error_code, result.error_message.as_deref()))?;
+    let messages = response.results.iter().filter_map(|result| result.error_message.as_deref());
+    Ok(messages.filter(|message| !message.is_empty()).map(str::to_owned).collect())
 }
 
 /// The SCRAM credentials of one user, or of all.

@@ -62,12 +62,11 @@ pub(super) async fn alter(cluster: &Cluster, user: &str, changes: &Changes) -> R
         let mechanism = hash(name)?.code();
         Ok(ScramCredentialDeletion::default().with_name(text(user)).with_mechanism(mechanism))
     };
-    alter_credentials(
-        cluster,
-        upsertions,
-        changes.removed.iter().map(deletion).collect::<Result<_, Failure>>()?,
-    )
-    .await
+    let deletions = changes.removed.iter().map(deletion).collect::<Result<_, Failure>>()?;
+    for warning in alter_credentials(cluster, upsertions, deletions).await? {
+        writeln!(io::stderr(), "Warning: {warning}.")?;
+    }
+    Ok(())
 }
 
 pub(super) async fn describe(

@@ -55,10 +55,11 @@ fn properties(mechanism: &str, user: &str, password: &str) -> String {
     )
 }
 
-fn alter_bob(broker: &Klamm, change: &str) {
+fn alter_bob(broker: &Klamm, change: &str) -> String {
     let line = format!("configs --alter --entity-type users --entity-name bob {change}");
     let (code, text) = tool(&line, broker.bootstrap(), &properties("PLAIN", "admin", "secret"), "");
     assert_eq!(code, Some(0), "{text}");
+    text
 }
 
 /// The ways in which bob can log in with a password.
@@ -86,6 +87,21 @@ fn a_change_of_one_mechanism_ends_the_old_password() {
     assert_eq!(ways(&broker, "hunter1"), "");
     assert_eq!(ways(&broker, "hunter2"), "PLAIN SCRAM-SHA-512 console");
     expect_log(&broker, "also removed");
+}
+
+#[test]
+fn the_tool_warns_of_a_password_that_a_change_leaves_in_force() {
+    let site = Site::new();
+    let broker = site.start("1", "bob:hunter1", &[]);
+    for (change, warns) in [
+        ("--add-config SCRAM-SHA-512=[password=hunter2]", false),
+        ("--delete-config SCRAM-SHA-256", true),
+        ("--add-config SCRAM-SHA-256=[password=hunter3]", true),
+        ("--delete-config SCRAM-SHA-512", false),
+    ] {
+        let text = alter_bob(&broker, change);
+        assert_eq!(text.contains("Warning: the password of the other"), warns, "{change}: {text}");
+    }
 }
 
 #[test]

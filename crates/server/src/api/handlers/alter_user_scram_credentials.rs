@@ -16,6 +16,10 @@ use klamm_security::acl::Operation;
 use klamm_security::sasl::Mechanism;
 use klamm_security::sasl::scram::Hash;
 
+/// A refusal would break scripts that change the mechanisms one by one.
+const OTHER_PASSWORD: &str =
+    "the password of the other SCRAM mechanism still works: to end it, replace or delete that credential";
+
 pub(in crate::api) async fn handle(
     context: &Context,
     request: AlterUserScramCredentialsRequest,
@@ -45,6 +49,7 @@ pub(in crate::api) async fn handle(
         decided.unwrap_or_else(|error| users.into_iter().map(|user| (user, Err(error.clone()))).collect());
     let results = results.into_iter().map(|(user, result)| {
         let (code, message) = code_and_message(&result);
+        let message = result.ok().flatten().map(text).or(message);
         AlterUserScramCredentialsResult::default()
             .with_user(text(user))
             .with_error_code(code)
@@ -53,11 +58,11 @@ pub(in crate::api) async fn handle(
     Ok(AlterUserScramCredentialsResponse::default().with_results(results.collect()))
 }
 
-/// Commits the changes, and logs what they did to each user.
+/// Commits the changes, and logs what they did to each user. A success can have a warning.
 async fn alter(
     context: &Context,
     changes: Vec<CredentialChange>,
-) -> Result<Vec<(String, Result<(), ApiError>)>, ApiError> {
+) -> Result<Vec<(String, Result<Option<&'static str>, ApiError>)>, ApiError> {
     let passwords = context.broker.logins.granted.get().cloned().unwrap_or_default();
     let node_id = context.broker.node_id;
     let decided = context.broker.metadata.ask(move |context| {
@@ -89,11 +94,12 @@ async fn alter(
             }
         }
     }
-    for user in missed {
-        klamm_base::warn!(
-            ?user,
-            "the password of the other SCRAM mechanism still works: to end it, replace or delete that credential"
-        );
+    for user in &missed {
+        klamm_base::warn!(?user, "{OTHER_PASSWORD}");
     }
-    Ok(results)
+    let with_warning = |(user, result): (String, Result<(), ApiError>)| {
+        let result = result.map(|()| missed.contains(&user).then_some(OTHER_PASSWORD));
+        (user, result)
+    };
+    Ok(results.into_iter().map(with_warning).collect())
 }
