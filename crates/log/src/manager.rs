@@ -485,7 +485,7 @@ impl StoredPartition {
         state: PartitionState,
     ) -> Self {
         let (epochs, producers, closed) = Default::default();
-        Self { topic, topic_id, index, id, state, epochs, producers, closed, cleaned_to: None }
+        Self { topic, topic_id, index, id, state, epochs, producers, closed, cleaned_to: None, purged_to: 0 }
     }
 }
 
@@ -525,6 +525,7 @@ struct Loaded {
     epochs: HashMap<PartitionId, Vec<(LeaderEpoch, Offset)>>,
     producers: HashMap<PartitionId, Producers>,
     cleaned_to: HashMap<PartitionId, Offset>,
+    purged_to: HashMap<PartitionId, Offset>,
 }
 
 impl Loaded {
@@ -544,6 +545,7 @@ impl Loaded {
                 loaded.add(&key, &value).ok_or_else(|| damaged(&format!("{key:?}")))?;
             }
         }
+        loaded.purged_to.extend(store.noted_purges()?);
         for partition in partitions_with_aborted(store)? {
             let log_end = loaded.states.get(&partition).map_or(0, |state| state.log_end);
             loaded.producers.entry(partition).or_default().transactions.load_aborted(log_end);
@@ -607,6 +609,7 @@ impl Loaded {
             producers: self.producers.remove(&id).unwrap_or_default(),
             closed: self.segments.remove(&id).unwrap_or_default(),
             cleaned_to: self.cleaned_to.remove(&id),
+            purged_to: self.purged_to.remove(&id).unwrap_or(0),
         })
     }
 }

@@ -144,6 +144,8 @@ pub struct Inner {
     unsynced: i64,
     /// End of the compacted part; `None` if the log was never compacted.
     pub(crate) cleaned_to: Option<Offset>,
+    /// See [`Partition::purged_to`].
+    pub(crate) purged_to: Offset,
     pub is_deleted: bool,
     pub(crate) watchers: Watchers,
     /// Watches that also follow the log end.
@@ -161,11 +163,12 @@ pub struct StoredPartition {
     pub producers: Producers,
     pub closed: VecDeque<Segment>,
     pub(crate) cleaned_to: Option<Offset>,
+    pub(crate) purged_to: Offset,
 }
 
 impl From<StoredPartition> for Inner {
     fn from(stored: StoredPartition) -> Self {
-        let StoredPartition { state, epochs, mut producers, closed, cleaned_to, .. } = stored;
+        let StoredPartition { state, epochs, mut producers, closed, cleaned_to, purged_to, .. } = stored;
         producers.transactions.on_high_watermark(state.high_watermark);
         Self {
             log_start: state.log_start,
@@ -196,6 +199,7 @@ impl From<StoredPartition> for Inner {
             active: state.active,
             unsynced: 0,
             cleaned_to,
+            purged_to,
             is_deleted: false,
             watchers: Watchers::default(),
             end_watchers: Watchers::default(),

@@ -128,6 +128,18 @@ impl Partition {
             Target::AfterRemote(start) => start.log_end,
         })?;
         let Some(mut truncation) = self.begin_truncation(target)? else { return Ok(self.offsets().log_end) };
+        if let Target::End(offset) = truncation.target
+            && self.is_compacted_across(offset)
+        {
+            let effect = "it is copied again before it rejoins the ISR";
+            klamm_base::warn!(
+                partition = self.name(),
+                offset,
+                effect,
+                "replica diverges in its compacted part"
+            );
+            self.set_stale(true);
+        }
         loop {
             match truncation.step()? {
                 Progress::Waits(stored) => stored()?,
@@ -426,7 +438,7 @@ impl Partition {
         inner.producers.clear();
         inner.closed.clear();
         inner.active = Segment::new(offset, now_ms);
-        (inner.cleaned_to, inner.largest_timestamp) = (None, TimestampMs::MIN);
+        (inner.cleaned_to, inner.purged_to, inner.largest_timestamp) = (None, 0, TimestampMs::MIN);
         (inner.log_start, inner.log_end, inner.stored_end) = (offset, offset, offset);
         (inner.local_start, inner.copied_end, inner.high_watermark) = (offset, None, offset);
         inner.trimmed_to = offset;

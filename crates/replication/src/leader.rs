@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -18,6 +18,7 @@ use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicIdPartition};
 use klamm_client::{ClientError, Peer};
 use klamm_metadata::OwnEpoch;
 use klamm_protocol::messages::*;
+use klamm_protocol::tags::PURGED_TO;
 
 /// Limits of a fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +52,8 @@ pub(crate) struct FetchedPartition {
     pub records: Bytes,
     pub high_watermark: Offset,
     pub log_start: Offset,
+    /// Offset below which the leader has removed expired tombstones, if the fetch was below it.
+    pub purged_to: Option<Offset>,
 }
 
 /// Response to a fetch.
@@ -109,11 +112,13 @@ pub async fn fetch(
                 }
                 None => Fetched::Records { log_start },
             };
+            let purged_to = partition.unknown_tagged_fields.get(&PURGED_TO.into());
             FetchedPartition {
                 key: TopicIdPartition { topic_id, partition: partition.partition_index },
                 fetched,
                 high_watermark: partition.high_watermark,
                 log_start,
+                purged_to: purged_to.and_then(|field| field.clone().try_get_i64().ok()),
                 records: partition.records.unwrap_or_default(),
             }
         })

@@ -195,11 +195,13 @@ impl Turn<'_> {
     fn settle(&self, repairs: &Repairs, directories: &Directories) {
         let (log, node_id, image) = (self.log, self.environment.node_id, repairs.image.lock());
         let partition = partition_of(&image, key_of(log));
-        // It was elected, or has missed nothing.
-        let is_in_sync = |one: &PartitionImage| {
-            one.serving_leader() >= 0 && one.isr.contains(&node_id) && image.can_lead(one, node_id)
+        // The image may be older than the log's role.
+        let is_elected = |one: &PartitionImage| {
+            one.serving_leader() == node_id
+                && one.leader_epoch >= log.leader_epoch()
+                && image.can_lead(one, node_id)
         };
-        if log.flaws().is_stale && partition.is_some_and(is_in_sync) {
+        if log.flaws().is_stale && partition.is_some_and(is_elected) {
             log.set_stale(false);
         }
         // Without room for a copy it would stay away, which must not stop the writes.
@@ -209,7 +211,8 @@ impl Turn<'_> {
         let (flaws, is_damaged) = (log.flaws(), |id| must_stay || self.job.damaged.contains_key(&id));
         let wanted =
             partition.map_or(!flaws.is_empty(), |one| withdraws(node_id, &image, one, &flaws, is_damaged));
-        if log.set_withdrawn(wanted) {
+        let has_to_leave = wanted && partition.is_some_and(|one| one.isr.contains(&node_id));
+        if log.set_withdrawn(wanted) || has_to_leave {
             directories.recheck(log.topic_id());
         }
     }
@@ -398,7 +401,13 @@ impl Turn<'_> {
         answer: FetchedPartition,
     ) -> Outcome<bool> {
         let (copy, leader_epoch) = (Arc::clone(replacement.copy()), partition.leader_epoch);
-        let FetchedPartition { fetched, records: batches, high_watermark, log_start, .. } = answer;
+        let FetchedPartition { fetched, records: batches, high_watermark, log_start, purged_to, .. } = answer;
+        if let Some(purged_to) = purged_to {
+            if copy.misses_tombstones(purged_to) {
+                return Err("the leader has removed tombstones during the copy".to_owned());
+            }
+            copy.follow_purge(purged_to);
+        }
         if fetched == Fetched::Error(ErrorCode::OffsetMovedToTieredStorage) {
             let remote = copy.remote().map_err(|error| error.to_string())?;
             let start = remote.follower_start(Arc::clone(self.log), partition.leader, leader_epoch).await;

@@ -19,7 +19,17 @@ impl Ops {
     /// Sets or removes the note about the flaws of a log.
     #[doc(hidden)]
     pub fn note_flaws(&mut self, partition: PartitionId, note: Option<Bytes>) {
-        let key = [internal_key::FLAWS, &partition.0.to_be_bytes()].concat();
+        self.note(internal_key::FLAWS, partition, note);
+    }
+
+    /// Sets or removes the offset below which a log lacks expired tombstones.
+    #[doc(hidden)]
+    pub fn note_purge(&mut self, partition: PartitionId, end: Option<Offset>) {
+        self.note(internal_key::PURGES, partition, end.map(|end| end.to_be_bytes().to_vec().into()));
+    }
+
+    fn note(&mut self, prefix: &[u8], partition: PartitionId, note: Option<Bytes>) {
+        let key = [prefix, &partition.0.to_be_bytes()].concat();
         match note {
             Some(value) => self.push(value.len(), Op::Put { key, value }),
             None => self.push(0, Op::Delete { key }),
@@ -37,7 +47,21 @@ impl Store {
     /// Reads the notes of [`Ops::note_flaws`].
     #[doc(hidden)]
     pub fn noted_flaws(&self) -> Result<Vec<(PartitionId, Bytes)>, StorageError> {
-        let (rocks, prefix) = (self.shared.database.rocks()?, internal_key::FLAWS);
+        self.notes(internal_key::FLAWS)
+    }
+
+    /// Reads the notes of [`Ops::note_purge`].
+    #[doc(hidden)]
+    pub fn noted_purges(&self) -> Result<Vec<(PartitionId, Offset)>, StorageError> {
+        let decode = |(partition, note): (PartitionId, Bytes)| {
+            let damaged = |_| StorageError::Damaged(format!("invalid offset {note:02x?}"));
+            Ok((partition, Offset::from_be_bytes(note[..].try_into().map_err(damaged)?)))
+        };
+        self.notes(internal_key::PURGES)?.into_iter().map(decode).collect()
+    }
+
+    fn notes(&self, prefix: &[u8]) -> Result<Vec<(PartitionId, Bytes)>, StorageError> {
+        let rocks = self.shared.database.rocks()?;
         let notes = rocks.scan(prefix.to_vec(), internal_key::end(prefix)).map(|entry| {
             let (key, note) = entry?;
             let id = key[prefix.len()..].try_into().map(u32::from_be_bytes);

@@ -399,26 +399,75 @@ fn a_new_disk_names_the_partitions_that_restart_empty() {
 
 /// Deletes a key while node 3 is down, between two calls of `reassign`.
 fn revives_no_key(reassign: fn(&mut Cluster, &[i32])) {
+    let cluster = &mut compacted_with_old_value();
+    cluster.terminate(3);
+    put(cluster, "key:");
+    reassign(cluster, &[2]);
+    await_cleanings(cluster);
+    reassign(cluster, &[2, 3]);
+    assert!(!serves_old_value(cluster, 3, 2));
+}
+
+fn compacted_with_old_value() -> Cluster {
     let configs =
         ["cleanup.policy=compact", "delete.retention.ms=0", "segment.ms=1", "min.cleanable.dirty.ratio=0"];
-    let cluster = &mut two_replicas(&format!("--config {}", configs.join(" --config ")));
-    let kcat = format!("kcat -b {} -t t -K: -Z", cluster.node(1).address());
-    shell(&format!("echo deleted:old | {kcat} -P"));
-    cluster.terminate(3);
-    shell(&format!("echo deleted: | {kcat} -P"));
-    reassign(cluster, &[2]);
+    let cluster = two_replicas(&format!("--config {}", configs.join(" --config ")));
+    put(&cluster, "key:old");
+    cluster
+}
+
+fn put(cluster: &Cluster, record: &str) {
+    shell(&format!("echo {record} | kcat -b {} -t t -K: -Z -P", cluster.node(1).address()));
+}
+
+fn await_cleanings(cluster: &mut Cluster) {
     cluster.until("several cleanings", |cluster| {
-        shell(&format!("echo other:new | {kcat} -P"));
+        put(cluster, "other:new");
         (cluster.node(2).log_text().matches("log cleaned").count() >= 4).then_some(())
     });
-    reassign(cluster, &[2, 3]);
-    cluster.launch(3);
+}
+
+/// Starts a replica, and reads from it once it has taken over from the leader.
+fn serves_old_value(cluster: &mut Cluster, replica: i32, leader: i32) -> bool {
+    cluster.launch(replica);
     cluster.await_in_sync("t");
+    cluster.terminate(leader);
+    await_leader(cluster, replica);
+    let records = shell(&format!("kcat -b {} -t t -K: -Z -C -e -q", cluster.node(1).address()));
+    assert!(records.contains("other:new"), "{records}");
+    records.lines().rfind(|line| line.starts_with("key")) == Some("key:old")
+}
+
+#[test]
+fn a_snapshot_from_the_last_run_does_not_revive_a_key() {
+    let cluster = &mut compacted_with_old_value();
+    cluster.freeze(3);
+    snapshot(cluster, 3);
+    cluster.thaw(3);
+    cluster.await_in_sync("t");
+    put(cluster, "key:");
+    await_cleanings(cluster);
+    remount(cluster, 3);
+    assert!(!serves_old_value(cluster, 3, 2));
+}
+
+#[test]
+fn a_replica_that_diverges_in_its_compacted_part_gets_the_older_values_back() {
+    let cluster = &mut compacted_with_old_value();
+    put(cluster, "kept:old");
+    cluster.terminate(3);
+    put(cluster, "key:lost");
+    await_cleanings(cluster);
     cluster.terminate(2);
+    cluster.launch(3);
+    cluster.await_brokers();
+    let at = cluster.node(1).address();
+    shell(&format!(
+        "klamm leader-election --bootstrap-server {at} --election-type unclean --all-topic-partitions"
+    ));
     await_leader(cluster, 3);
-    let records = shell(&format!("{kcat} -C -e -q"));
-    let last = records.lines().rfind(|line| line.starts_with("deleted"));
-    assert!(records.contains("other:new") && last != Some("deleted:old"), "{records}");
+    put(cluster, "other:new");
+    assert!(serves_old_value(cluster, 2, 3));
 }
 
 #[test]

@@ -23,6 +23,7 @@ mod forced;
 mod offset_map;
 mod output;
 mod pass;
+mod purge;
 mod range;
 mod rewrite;
 #[cfg(test)]

@@ -61,6 +61,8 @@ pub(super) struct Rewrite {
     read_to: Offset,
     /// End of the data that was processed.
     seen_to: Offset,
+    /// End of the last batch that lost an expired tombstone or marker.
+    purged_to: Offset,
     is_over: bool,
     /// Timestamp up to which the time index was processed.
     index_from: TimestampMs,
@@ -106,6 +108,7 @@ impl Rewrite {
             last_read: None,
             read_to: start,
             seen_to: start,
+            purged_to: 0,
             is_over: false,
             index_from: TimestampMs::MIN,
             output: Output::new(partition.id(), bounds),
@@ -183,6 +186,9 @@ impl Rewrite {
             return Ok(Kept::Nothing);
         }
         let filtered = self.filter.filter(batch).map_err(damaged)?;
+        if filtered.is_purged {
+            self.purged_to = batch.last_offset() + 1;
+        }
         stats.read_bytes += batch.len() as u64;
         stats.read_records += filtered.records_read;
         stats.kept_records += filtered.records_kept;
@@ -229,6 +235,7 @@ impl Rewrite {
             return Err(refusal);
         }
         self.count_segments(&mut inner, partition.id(), &mut ops);
+        partition.note_purge(&mut inner, self.purged_to, &mut ops);
         if self.is_over {
             inner.cleaned_to = Some(self.clean_to);
             let key = Key::CleanerCheckpoint { partition: partition.id() };

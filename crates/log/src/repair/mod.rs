@@ -1,7 +1,7 @@
 //! Flaws of a log, and their repair.
 //!
-//! A log can have *holes*, which are offsets that cannot be read, and it can be *stale*: it is compacted, and the
-//! other replicas have not kept their tombstones for it. Both are stored. A flawed log serves what it can read.
+//! A log can have *holes*, which are offsets that cannot be read, and it can be *stale*: compaction has removed
+//! tombstones or values that it needs. Both are stored. A flawed log serves what it can read.
 //!
 //! - `survey` finds holes, after a failed read and for the background `scrub`.
 //! - A [`Patch`] fills a hole with the same batches from other replicas.

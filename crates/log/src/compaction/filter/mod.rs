@@ -39,6 +39,8 @@ pub(super) struct Filtered {
     pub(super) kept: Kept,
     pub(super) records_read: u64,
     pub(super) records_kept: u64,
+    /// True if tombstones or a marker of the batch have expired.
+    pub(super) is_purged: bool,
 }
 
 /// Rules and state of a cleaning.
@@ -67,7 +69,11 @@ impl Filter {
         let is_marker_of_nothing = is_discardable && batch.is_control();
         let discards = is_discardable && (!batch.is_control() || self.has_expired(horizon));
         let records_read = u64::try_from(batch.record_count()).unwrap_or(0);
-        let done = |kept, records_kept| Ok(Filtered { kept, records_read, records_kept });
+        let has_expired = self.has_expired(horizon);
+        let done = |kept, records_kept| {
+            let is_purged = has_expired && records_kept < records_read;
+            Ok(Filtered { kept, records_read, records_kept, is_purged })
+        };
         let empty = |filter: &Self| {
             let stays = filter.is_last_of_producer(batch) || batch.last_offset() + 1 == filter.upper_bound;
             match (stays, batch.record_count()) {

@@ -4,6 +4,7 @@
 mod deletions;
 mod interleavings;
 mod model;
+mod purge;
 mod start_inside_batch;
 
 use super::*;
