@@ -8,9 +8,11 @@ that of the program (`linux-aarch64`), `notices` the file with the licenses of i
 from __future__ import annotations
 
 import base64
+import functools
 import hashlib
 import platform
 import re
+import struct
 import subprocess
 import sys
 import zipfile
@@ -18,6 +20,16 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
+# The start of a 64-bit, little-endian ELF file, and the type of the program header that names the dynamic loader.
+ELF_MAGIC = b"\x7fELF\x02\x01"
+PT_INTERP = 3
+
+
+def _is_dynamic(program: bytes) -> bool:
+    if not program.startswith(ELF_MAGIC):
+        return False
+    start, size, count = struct.unpack_from("<32xQ14xHH", program)
+    return any(struct.unpack_from("<I", program, start + index * size) == (PT_INTERP,) for index in range(count))
 
 
 def _platforms(given: str | None) -> str:
@@ -28,17 +40,21 @@ def _platforms(given: str | None) -> str:
         return f"macosx_11_0_{machine.replace('aarch64', 'arm64')}"
     if system != "linux":
         sys.exit(f"klamm runs on Linux and macOS, not on {system}. On Windows, use WSL.")
+    if _is_dynamic(_program()):
+        # It needs the libraries of the system that built it, which no portable tag promises.
+        return f"linux_{machine}"
     # The program is linked statically, so one file serves glibc and musl. PEP 425 sorts the tags.
     return f"manylinux2014_{machine}.manylinux_2_17_{machine}.musllinux_1_1_{machine}"
 
 
-def _program() -> Path:
+@functools.cache
+def _program() -> bytes:
     script = ROOT / "scripts" / "program-for-install.sh"
     found = subprocess.run([script], stdout=subprocess.PIPE, text=True, check=False)
     if found.returncode:
         # The script has printed the reason, which a traceback would bury.
         sys.exit(found.returncode)
-    return Path(found.stdout.rstrip("\n"))
+    return Path(found.stdout.rstrip("\n")).read_bytes()
 
 
 def _version() -> str:
@@ -91,7 +107,7 @@ def build_wheel(
     ]
     files += [
         # pip keeps the mode that the archive records.
-        (f"{name}-{version}.data/scripts/klamm", _program().read_bytes(), 0o755),
+        (f"{name}-{version}.data/scripts/klamm", _program(), 0o755),
         (f"{info}/METADATA", metadata.encode(), 0o644),
         (f"{info}/WHEEL", f"Wheel-Version: 1.0\nGenerator: klamm\nRoot-Is-Purelib: false\n{tags}".encode(), 0o644),
         (f"{info}/entry_points.txt", b"[pytest11]\nklamm = klamm.pytest_plugin\n", 0o644),

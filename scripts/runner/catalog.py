@@ -17,9 +17,10 @@ BUILD = ["cargo", "build", "--workspace", "--bins", "--tests", "--locked"]
 SUITES = {
     "doc": "cargo test --workspace --locked --doc",
     "runner": "python3 -B -m unittest discover -s scripts/runner",
+    "schemas": "integration/schemas/run",
     "console": "integration/console/run --durations=0",
     "manual": "integration/manual/run -n 2 --durations=0",
-    "release": "integration/release/run --durations=0 test_action.py test_release.py",
+    "release": "integration/release/run --durations=0 test_action.py test_release.py test_wheel.py",
     "rehearsal": "integration/release/rehearsal/run --durations=0",
     "released": "scripts/test-released.sh",
     "packages": "make test-packages-debug",
@@ -31,9 +32,10 @@ TEST_FILES = ["**/test_*.py", "**/*_test.py", "**/*_test.go", "**/*.test.*", "**
 # Test files in other languages than Rust, by what runs them.
 RUN_BY = {
     "suite::runner": ["scripts/runner/test_*.py"],
+    "suite::schemas": ["integration/schemas/test_*.py"],
     "suite::console": ["integration/console/*.py"],
     "suite::manual": ["integration/manual/*.py"],
-    "suite::release": ["integration/release/test_action.py", "integration/release/test_release.py"],
+    "suite::release": [f"integration/release/test_{part}.py" for part in ("action", "release", "wheel")],
     "suite::rehearsal": ["integration/release/rehearsal/*"],
     "suite::packages": ["packages/python/tests/*", "packages/node/test/*", "packages/java/test/*"],
     "suite::static_packages": [f"integration/release/test_chart{part}.py" for part in ("", "_pods", "_upgrades")],
