@@ -11,6 +11,7 @@ use uuid::Uuid;
 
 use super::checkpoint::Checkpoints;
 use super::compaction::Cleaner;
+use super::compaction::gaps::Gaps;
 use super::deletion::Deletion;
 use super::epochs::Epochs;
 use super::partition::{Partition, Shared, StoredPartition};
@@ -485,7 +486,18 @@ impl StoredPartition {
         state: PartitionState,
     ) -> Self {
         let (epochs, producers, closed) = Default::default();
-        Self { topic, topic_id, index, id, state, epochs, producers, closed, cleaned_to: None, purged_to: 0 }
+        Self {
+            topic,
+            topic_id,
+            index,
+            id,
+            state,
+            epochs,
+            producers,
+            closed,
+            cleaned_to: None,
+            gaps: Gaps::default(),
+        }
     }
 }
 
@@ -525,7 +537,7 @@ struct Loaded {
     epochs: HashMap<PartitionId, Vec<(LeaderEpoch, Offset)>>,
     producers: HashMap<PartitionId, Producers>,
     cleaned_to: HashMap<PartitionId, Offset>,
-    purged_to: HashMap<PartitionId, Offset>,
+    gaps: HashMap<PartitionId, Gaps>,
 }
 
 impl Loaded {
@@ -545,7 +557,12 @@ impl Loaded {
                 loaded.add(&key, &value).ok_or_else(|| damaged(&format!("{key:?}")))?;
             }
         }
-        loaded.purged_to.extend(store.noted_purges()?);
+        for (partition, note) in store.noted_gaps()? {
+            loaded.gaps.insert(
+                partition,
+                Gaps::decode(&note).ok_or_else(|| damaged("the gaps of a compacted log"))?,
+            );
+        }
         for partition in partitions_with_aborted(store)? {
             let log_end = loaded.states.get(&partition).map_or(0, |state| state.log_end);
             loaded.producers.entry(partition).or_default().transactions.load_aborted(log_end);
@@ -609,7 +626,7 @@ impl Loaded {
             producers: self.producers.remove(&id).unwrap_or_default(),
             closed: self.segments.remove(&id).unwrap_or_default(),
             cleaned_to: self.cleaned_to.remove(&id),
-            purged_to: self.purged_to.remove(&id).unwrap_or(0),
+            gaps: self.gaps.remove(&id).unwrap_or_default(),
         })
     }
 }

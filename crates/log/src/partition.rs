@@ -11,6 +11,7 @@ use tokio::sync::{Notify, oneshot};
 use uuid::Uuid;
 
 use super::checkpoint::Checkpoints;
+use super::compaction::gaps::Gaps;
 use super::epochs::{EpochChanges, Epochs};
 use super::leadership::{Brokers, LeaderContext};
 use super::owner::{Owner, Work};
@@ -144,8 +145,7 @@ pub struct Inner {
     unsynced: i64,
     /// End of the compacted part; `None` if the log was never compacted.
     pub(crate) cleaned_to: Option<Offset>,
-    /// See [`Partition::purged_to`].
-    pub(crate) purged_to: Offset,
+    pub(crate) gaps: Gaps,
     pub is_deleted: bool,
     pub(crate) watchers: Watchers,
     /// Watches that also follow the log end.
@@ -163,12 +163,12 @@ pub struct StoredPartition {
     pub producers: Producers,
     pub closed: VecDeque<Segment>,
     pub(crate) cleaned_to: Option<Offset>,
-    pub(crate) purged_to: Offset,
+    pub(crate) gaps: Gaps,
 }
 
 impl From<StoredPartition> for Inner {
     fn from(stored: StoredPartition) -> Self {
-        let StoredPartition { state, epochs, mut producers, closed, cleaned_to, purged_to, .. } = stored;
+        let StoredPartition { state, epochs, mut producers, closed, cleaned_to, gaps, .. } = stored;
         producers.transactions.on_high_watermark(state.high_watermark);
         Self {
             log_start: state.log_start,
@@ -199,7 +199,7 @@ impl From<StoredPartition> for Inner {
             active: state.active,
             unsynced: 0,
             cleaned_to,
-            purged_to,
+            gaps,
             is_deleted: false,
             watchers: Watchers::default(),
             end_watchers: Watchers::default(),

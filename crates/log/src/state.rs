@@ -217,7 +217,7 @@ pub(crate) fn decode_name(mut value: &[u8]) -> Option<(PartitionId, &str)> {
 /// Deletes the records of a partition and all state that is derived from them.
 pub(crate) fn delete_records(ops: &mut Ops, partition: PartitionId, _: &Permit) {
     ops.delete(&Key::CleanerCheckpoint { partition });
-    ops.note_purge(partition, None);
+    ops.note_gaps(partition, None);
     ops.delete_prefix(&KeyPrefix::SegmentsOf { partition });
     ops.delete_prefix(&KeyPrefix::LeaderEpochsOf { partition });
     ops.delete_prefix(&KeyPrefix::ProducersOf { partition });

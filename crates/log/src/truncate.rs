@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::compaction::gaps::Gaps;
 use super::epochs::Epochs;
 use super::owner::{Turn, Work};
 use super::partition::{Inner, Partition, put_epochs};
@@ -128,17 +129,8 @@ impl Partition {
             Target::AfterRemote(start) => start.log_end,
         })?;
         let Some(mut truncation) = self.begin_truncation(target)? else { return Ok(self.offsets().log_end) };
-        if let Target::End(offset) = truncation.target
-            && self.is_compacted_across(offset)
-        {
-            let effect = "it is copied again before it rejoins the ISR";
-            klamm_base::warn!(
-                partition = self.name(),
-                offset,
-                effect,
-                "replica diverges in its compacted part"
-            );
-            self.set_stale(true);
+        if let Target::End(offset) = truncation.target {
+            self.diverge_at(&mut self.inner.lock(), offset);
         }
         loop {
             match truncation.step()? {
@@ -418,6 +410,7 @@ impl Partition {
             inner.cleaned_to = Some(end);
             ops.put(&Key::CleanerCheckpoint { partition }, end.to_be_bytes().to_vec());
         }
+        self.put_gaps(inner.gaps.below(end), inner, &mut ops);
         (inner.log_end, inner.stored_end) = (end, end);
         // The log may have started within a removed batch.
         (inner.log_start, inner.local_start) = (inner.log_start.min(end), inner.local_start.min(end));
@@ -438,7 +431,7 @@ impl Partition {
         inner.producers.clear();
         inner.closed.clear();
         inner.active = Segment::new(offset, now_ms);
-        (inner.cleaned_to, inner.purged_to, inner.largest_timestamp) = (None, 0, TimestampMs::MIN);
+        (inner.cleaned_to, inner.gaps, inner.largest_timestamp) = (None, Gaps::default(), TimestampMs::MIN);
         (inner.log_start, inner.log_end, inner.stored_end) = (offset, offset, offset);
         (inner.local_start, inner.copied_end, inner.high_watermark) = (offset, None, offset);
         inner.trimmed_to = offset;

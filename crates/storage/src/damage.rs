@@ -22,10 +22,10 @@ impl Ops {
         self.note(internal_key::FLAWS, partition, note);
     }
 
-    /// Sets or removes the offset below which a log lacks expired tombstones.
+    /// Sets or removes the note about what compaction has removed from a log.
     #[doc(hidden)]
-    pub fn note_purge(&mut self, partition: PartitionId, end: Option<Offset>) {
-        self.note(internal_key::PURGES, partition, end.map(|end| end.to_be_bytes().to_vec().into()));
+    pub fn note_gaps(&mut self, partition: PartitionId, note: Option<Bytes>) {
+        self.note(internal_key::GAPS, partition, note);
     }
 
     fn note(&mut self, prefix: &[u8], partition: PartitionId, note: Option<Bytes>) {
@@ -50,14 +50,10 @@ impl Store {
         self.notes(internal_key::FLAWS)
     }
 
-    /// Reads the notes of [`Ops::note_purge`].
+    /// Reads the notes of [`Ops::note_gaps`].
     #[doc(hidden)]
-    pub fn noted_purges(&self) -> Result<Vec<(PartitionId, Offset)>, StorageError> {
-        let decode = |(partition, note): (PartitionId, Bytes)| {
-            let damaged = |_| StorageError::Damaged(format!("invalid offset {note:02x?}"));
-            Ok((partition, Offset::from_be_bytes(note[..].try_into().map_err(damaged)?)))
-        };
-        self.notes(internal_key::PURGES)?.into_iter().map(decode).collect()
+    pub fn noted_gaps(&self) -> Result<Vec<(PartitionId, Bytes)>, StorageError> {
+        self.notes(internal_key::GAPS)
     }
 
     fn notes(&self, prefix: &[u8]) -> Result<Vec<(PartitionId, Bytes)>, StorageError> {

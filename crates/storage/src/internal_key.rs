@@ -10,8 +10,8 @@ pub(crate) const DEAD_RANGES: &[u8] = b"zd";
 pub(crate) const ERASURES: &[u8] = b"ze";
 /// Prefix of the notes about flawed logs. Followed by a partition id u32.
 pub(crate) const FLAWS: &[u8] = b"zf";
-/// Prefix of the offsets below which logs lack expired tombstones. Followed by a partition id u32.
-pub(crate) const PURGES: &[u8] = b"zt";
+/// Prefix of the notes about what compaction has removed from logs. Followed by a partition id u32.
+pub(crate) const GAPS: &[u8] = b"zt";
 /// Partition id u32 and offset i64 at which the scrub continues.
 pub(crate) const SCRUB_POSITION: &[u8] = b"zp";
 /// Prefix of the times at which blob files were first seen with garbage. Followed by the file number u64.

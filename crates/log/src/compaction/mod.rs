@@ -20,10 +20,10 @@
 mod cleaner_throttle;
 mod filter;
 mod forced;
+pub(crate) mod gaps;
 mod offset_map;
 mod output;
 mod pass;
-mod purge;
 mod range;
 mod rewrite;
 #[cfg(test)]

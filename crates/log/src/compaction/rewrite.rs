@@ -235,7 +235,7 @@ impl Rewrite {
             return Err(refusal);
         }
         self.count_segments(&mut inner, partition.id(), &mut ops);
-        partition.note_purge(&mut inner, self.purged_to, &mut ops);
+        partition.put_gaps(inner.gaps.cleaned(self.purged_to, self.clean_to), &mut inner, &mut ops);
         if self.is_over {
             inner.cleaned_to = Some(self.clean_to);
             let key = Key::CleanerCheckpoint { partition: partition.id() };

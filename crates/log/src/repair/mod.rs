@@ -125,10 +125,13 @@ impl Partition {
     /// Sets whether the log is stale, and queues the write of that. A stale log accepts no records of a leader.
     #[doc(hidden)]
     pub fn set_stale(&self, is_stale: bool) {
-        let mut inner = self.inner.lock();
+        self.change_stale(&mut self.inner.lock(), is_stale);
+    }
+
+    pub(crate) fn change_stale(&self, inner: &mut Inner, is_stale: bool) {
         inner.condition.flaws.is_stale = is_stale;
         inner.condition.is_withdrawn |= is_stale;
-        self.save_flaws(&mut inner);
+        self.save_flaws(inner);
     }
 
     fn save_flaws(&self, inner: &mut Inner) {

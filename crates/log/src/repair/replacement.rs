@@ -167,7 +167,7 @@ impl Inner {
             (copy.log_start, copy.local_start, copy.trimmed_to);
         (self.log_end, self.stored_end, self.copied_end) = (copy.log_end, copy.stored_end, copy.copied_end);
         (self.active, self.largest_timestamp) = (copy.active, copy.largest_timestamp);
-        (self.cleaned_to, self.purged_to, self.uncommitted_bytes) = (None, copy.purged_to, 0);
+        (self.cleaned_to, self.gaps, self.uncommitted_bytes) = (None, copy.gaps, 0);
         swap(&mut self.epochs, &mut copy.epochs);
         swap(&mut self.closed, &mut copy.closed);
         copy.producers.verifications = take(&mut self.producers.verifications);

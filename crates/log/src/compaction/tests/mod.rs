@@ -2,9 +2,9 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod deletions;
+mod gaps;
 mod interleavings;
 mod model;
-mod purge;
 mod start_inside_batch;
 
 use super::*;

@@ -17,8 +17,7 @@ use klamm_security::sasl::Mechanism;
 use klamm_security::sasl::scram::Hash;
 
 /// A refusal would break scripts that change the mechanisms one by one.
-const OTHER_PASSWORD: &str =
-    "the password of the other SCRAM mechanism still works: to end it, replace or delete that credential";
+const OTHER_PASSWORD: &str = "the password of the other SCRAM mechanism still works: if it should not, replace or delete that credential";
 
 pub(in crate::api) async fn handle(
     context: &Context,

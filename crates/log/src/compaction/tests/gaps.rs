@@ -1,7 +1,7 @@
 //! Replicas that compaction keeps from catching up by fetching.
 
 use super::*;
-use crate::FollowerAssignment;
+use crate::{FollowerAssignment, LeaderResponse};
 
 async fn roll_and_clean(world: &World, partition: &Arc<Partition>) {
     for _ in 0..8 {
@@ -57,5 +57,45 @@ async fn a_truncation_makes_a_log_stale_if_it_leaves_a_key_without_its_value() {
         drop(partition);
         world.reopen();
         assert_eq!(world.partition_with(compacted).flaws().is_stale, has_lost_key, "{end}");
+    }
+}
+
+/// Returns a follower that has fetched one record from a leader with the high watermark 9, and has restarted.
+async fn follower(world: &mut World, offset: Offset) -> Arc<Partition> {
+    let following = FollowerAssignment { leader: Some(2), leader_epoch: 1, partition_epoch: 1 };
+    let partition = world.partition_with(compacted);
+    partition.follow(following.clone());
+    partition.follow_purge(7);
+    assert!(fetch(&partition, offset, 1).await);
+    drop(partition);
+    world.reopen();
+    let partition = world.partition_with(compacted);
+    partition.follow(following);
+    partition
+}
+
+async fn fetch(partition: &Arc<Partition>, offset: Offset, leader_epoch: i32) -> bool {
+    let batch = BatchBuilder::new().base_offset(offset).leader_epoch(leader_epoch);
+    let batches = batch.record(NOW_MS, Some(b"a"), Some(b"1")).build();
+    let response = LeaderResponse { batches, leader_epoch, high_watermark: 9, log_start: 0 };
+    let Ok(pending) = partition.append_as_follower(&response, Ops::new()) else { return false };
+    pending.unwrap().await.is_ok()
+}
+
+#[tokio::test]
+async fn a_fetched_gap_needs_the_records_that_were_committed_then() {
+    for (first, next, epoch, is_stale) in
+        [(0, 1, 2, false), (4, 5, 1, false), (4, 8, 2, true), (4, 9, 2, false)]
+    {
+        let mut world = World::new();
+        let partition = follower(&mut world, first).await;
+        assert_eq!(fetch(&partition, next, epoch).await, !is_stale);
+        assert_eq!(partition.flaws().is_stale, is_stale, "{first} {next} {epoch}");
+    }
+    for (end, is_stale) in [(0, false), (3, true)] {
+        let mut world = World::new();
+        let partition = follower(&mut world, 4).await;
+        partition.truncate_to(end).unwrap();
+        assert_eq!((partition.flaws().is_stale, partition.purged_to()), (is_stale, end));
     }
 }
