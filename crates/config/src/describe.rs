@@ -129,6 +129,9 @@ pub fn group(overrides: &BTreeMap<String, String>, broker: &BrokerConfig) -> Vec
     let describe = |key: &'static ConfigKey| {
         let synonym = broker_synonym(key.name);
         let default = synonym.and_then(|name| broker.layers.get(name)).map(str::to_owned);
+        // The default assignor is the first of the broker's list.
+        let is_assignor = key.name == "streams.assignor.name";
+        let default = if is_assignor { broker.group_streams_assignors.first().cloned() } else { default };
         let behind = match synonym {
             Some(name) => broker_layers(broker, name),
             None => vec![synonym_of(key.name, key.default.unwrap_or_default(), ConfigSource::Default)],

@@ -92,6 +92,7 @@ fn only_batch(bytes: Bytes) -> Result<BatchView, AppendError> {
 
 /// Properties of all records of a batch.
 struct RecordsSummary {
+    min_timestamp: TimestampMs,
     max_timestamp: TimestampMs,
     /// True if the offsets are consecutive, starting with the batch's.
     is_sequential: bool,
@@ -176,7 +177,7 @@ impl Validation<'_> {
         }
         let base_timestamp = batch.base_timestamp();
         let append_time = batch.is_log_append_time().then(|| batch.max_timestamp());
-        let mut largest = -1;
+        let (mut smallest, mut largest) = (TimestampMs::MAX, -1);
         let mut refused = Vec::new();
         let mut is_sequential = true;
         let mut bad_timestamp = false;
@@ -186,7 +187,7 @@ impl Validation<'_> {
         walk(compression, batch.body(), batch.record_count(), |index, record| {
             let timestamp =
                 append_time.unwrap_or_else(|| base_timestamp.wrapping_add(record.timestamp_delta));
-            largest = largest.max(timestamp);
+            (smallest, largest) = (smallest.min(timestamp), largest.max(timestamp));
             is_sequential &= record.offset_delta == index;
             if record.bytes > bytes_max {
                 too_large = Some(record.bytes);
@@ -211,7 +212,7 @@ impl Validation<'_> {
         if !refused.is_empty() {
             return Err(record_errors(refused, bad_timestamp));
         }
-        Ok(RecordsSummary { max_timestamp: largest, is_sequential })
+        Ok(RecordsSummary { min_timestamp: smallest, max_timestamp: largest, is_sequential })
     }
 
     /// Accepts all records at once; `None` if each has to be looked at.
@@ -229,7 +230,11 @@ impl Validation<'_> {
                 || scanned.max_bytes <= self.config.max_decompressed_message_bytes)
             // All others are between these.
             && [min, max].into_iter().all(|time| self.timestamp(time, 0, None).is_none());
-        is_valid.then_some(RecordsSummary { max_timestamp: max, is_sequential: scanned.is_sequential })
+        is_valid.then_some(RecordsSummary {
+            min_timestamp: min,
+            max_timestamp: max,
+            is_sequential: scanned.is_sequential,
+        })
     }
 
     /// Returns the error in a record's timestamp, if any.
@@ -267,6 +272,15 @@ impl Validation<'_> {
         let target = self.config.compression.unwrap_or(source);
         if (source == target && seen.is_sequential) || (source == Compression::None && batch.is_control()) {
             return Ok(batch);
+        }
+        // Kafka checks this only when it builds a new batch (`MemoryRecordsBuilder.appendWithOffset`).
+        if source != target && seen.min_timestamp < -1 {
+            let message = format!(
+                "Invalid negative timestamp {} in topic partition {}: records that the broker compresses \
+                 (compression.type) need a timestamp of at least 0, or -1 for none.",
+                seen.min_timestamp, self.partition
+            );
+            return Err(AppendError::with(ErrorCode::InvalidTimestamp, message));
         }
         let bytes_max = if source == target { RENUMBERED_BYTES_MAX } else { MAX_INFLATED_BYTES };
         let mut records =

@@ -1,4 +1,4 @@
-//! Log directories, client metrics and log levels. The tests also pass against Apache Kafka (`KLAMM_TEST_BOOTSTRAP`).
+//! Log directories, configurations, client metrics and log levels. The tests also pass against Apache Kafka (`KLAMM_TEST_BOOTSTRAP`).
 
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -76,6 +76,30 @@ async fn replicas_are_assigned_to_existing_directories_only() {
         ];
         expected.sort();
         assert_eq!(codes, expected, "version {version}");
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn misspelt_strategies_and_topic_names_are_refused() {
+    const TOPIC: i8 = 2;
+    const GROUP: i8 = 32;
+    let server = Server::start().await;
+    let mut client = server.connect().await;
+    let cases = [
+        (GROUP, "g", "share.auto.offset.reset", "EARLIEST", INVALID_CONFIG),
+        (GROUP, "g", "share.auto.offset.reset", "BY_DURATION:PT1H", INVALID_CONFIG),
+        (GROUP, "g", "share.auto.offset.reset", "by_duration:PT1H", NONE),
+        (TOPIC, "sp ace", "retention.ms", "1", INVALID_TOPIC),
+    ];
+    for (kind, name, key, value, code) in cases {
+        let config = AlterableConfig::default().with_name(text(key)).with_value(Some(text(value)));
+        let resource = AlterConfigsResource::default()
+            .with_resource_type(kind)
+            .with_resource_name(text(name))
+            .with_configs(vec![config]);
+        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+        assert_eq!(client.call(1, &request).await.responses[0].error_code, code, "{name} {value}");
     }
     server.stop().await;
 }

@@ -151,6 +151,8 @@ async fn an_allowed_operation_works_until_it_is_denied() {
     add(&mut admin, &[acl(ALLOW, WRITE, "orders")]).await;
     assert_eq!(produced(&mut alice, &topic).await, 0);
     assert_eq!(seen(&mut alice, None).await, [visible(&[WRITE, DESCRIBE])]);
+    let page = DescribeTopicPartitionsRequest::default().with_response_partition_limit(1);
+    assert_eq!(alice.call(0, &page).await.next_cursor, None, "the cursor names no hidden topic");
     assert_eq!(
         seen(&mut alice, Some(&["orders", "other", "missing"])).await,
         [hidden("missing"), visible(&[WRITE, DESCRIBE]), hidden("other")]

@@ -142,6 +142,23 @@ async fn members_are_assigned_all_partitions() {
 }
 
 #[tokio::test]
+async fn another_assignor_starts_a_new_epoch() {
+    let server = Server::start().await;
+    let mut client = coordinator(&server).await;
+    let topic = client.create_topic(1, &[]).await;
+    let mut member = Member::new(&unique("group"), &topic);
+    member.beat(&mut client).await;
+    let describe = ConsumerGroupDescribeRequest::default().with_group_ids(vec![group(&member.group_id)]);
+    // The first one is the default, which the group already uses.
+    for (assignor, epoch) in [("uniform", 2), ("range", 3)] {
+        let request = member.request().with_server_assignor(Some(text(assignor)));
+        assert_eq!(client.call(1, &request).await.error_code, 0);
+        assert_eq!(client.call(1, &describe).await.groups[0].group_epoch, epoch, "{assignor}");
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn version_0_assigns_member_ids() {
     let server = Server::start().await;
     let mut client = coordinator(&server).await;

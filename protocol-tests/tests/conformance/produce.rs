@@ -159,6 +159,19 @@ async fn unknown_topics_are_reported_by_name_or_id() {
 }
 
 #[tokio::test]
+async fn a_timestamp_below_minus_1_is_refused_if_the_broker_compresses() {
+    let server = Server::with(&[]).await;
+    let mut client = server.connect().await;
+    let cases = [("producer", -5, 0), ("gzip", -1, 0), ("gzip", -5, INVALID_TIMESTAMP)];
+    for (codec, timestamp, code) in cases {
+        let topic = client.create_topic(1, &[("compression.type", codec)]).await;
+        let records = BatchBuilder::new().record(1, None, None).record(timestamp, None, None).build();
+        assert_eq!(client.produce(9, &topic, 0, Some(records)).await.error_code, code, "{codec} {timestamp}");
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn acks_and_transactions_are_checked() {
     let server = Server::start().await;
     let mut client = server.connect().await;

@@ -640,10 +640,16 @@ async fn endpoints_and_shutdowns_are_sent_to_all_members() {
     assert_eq!(hosts, BTreeSet::from(["here", "there"]));
     assert!(shown.iter().all(|shown| shown.active_partitions[0].partitions.len() == 1), "{shown:?}");
 
+    // A member that joins again and keeps its tasks changes no endpoint.
+    second.epoch = 0;
+    assert_eq!(second.beat(&mut client).await.partitions_by_user_endpoint, None);
+
     let request = StreamsGroupHeartbeatRequest { shutdown_application: true, ..second.request() };
     assert_eq!(codes(&client.call(0, &request).await), [SHUTDOWN_APPLICATION]);
     assert_eq!(codes(&first.beat(&mut client).await), [SHUTDOWN_APPLICATION]);
-    assert_eq!(first.leave(&mut client).await.error_code, 0);
+    first.epoch = -1;
+    let left = client.call(1, &first.request()).await;
+    assert_eq!((left.error_code, left.acceptable_recovery_lag), (0, -1));
     assert_eq!(second.leave(&mut client).await.error_code, 0);
     server.stop().await;
 }

@@ -34,6 +34,7 @@ pub fn alter_incrementally(
         let records = records(resource, &before, &after, changes.iter().map(|(name, _)| name));
         check_min_isr(context, resource, &records)?;
         check_cordons(context, resource, &records)?;
+        check_offset_reset(resource, &records)?;
         check_tiering(resource, &before, &after)?;
         Ok(records)
     };
@@ -59,6 +60,7 @@ pub fn replace(
         let records = records(resource, &before, values, values.keys().chain(gone));
         check_min_isr(context, resource, &records)?;
         check_cordons(context, resource, &records)?;
+        check_offset_reset(resource, &records)?;
         check_tiering(resource, &before, values)?;
         Ok(records)
     };
@@ -153,6 +155,20 @@ fn keeps_eligible_replicas(image: &Image) -> bool {
     image.feature(ELR_VERSION) > 0
 }
 
+/// Refuses a strategy with capital letters, as Kafka does. Only changes are checked, because earlier releases stored such
+/// values, and these keep their meaning.
+fn check_offset_reset(resource: &ConfigResource, records: &[ConfigRecord]) -> Result<(), ApiError> {
+    const KEY: &str = "share.auto.offset.reset";
+    let changed = records.iter().find(|record| resource.kind == ResourceType::Group && record.name == KEY);
+    let Some(value) = changed.and_then(|record| record.value.as_deref()) else { return Ok(()) };
+    let strategy = value.split_once(':').map_or(value, |(strategy, _)| strategy);
+    if !strategy.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        return Ok(());
+    }
+    let text = format!("Invalid value {value} for configuration {KEY}: write {strategy} in lower case.");
+    Err(ApiError::with(ErrorCode::InvalidConfig, text))
+}
+
 /// Refuses `cordoned.log.dirs` while the metadata cannot hold cordoned directories.
 fn check_cordons(
     context: &Context<'_>,
@@ -232,9 +248,6 @@ pub(super) fn check(
     resource: &ConfigResource,
     values: &BTreeMap<String, String>,
 ) -> Result<(), ApiError> {
-    if resource.kind == ResourceType::Topic && !resource.name.is_empty() {
-        check_name(&resource.name)?;
-    }
     let target = target(resource)?;
     check_tierable(resource, values)?;
     // Most new topics have no keys, and need no dynamic defaults.
@@ -284,7 +297,8 @@ fn records<'a>(
 fn target(resource: &ConfigResource) -> Result<dynamic::ConfigResource, ApiError> {
     let name = resource.name.to_string();
     match resource.kind {
-        ResourceType::Topic => Ok(dynamic::ConfigResource::Topic(name)),
+        ResourceType::Topic if name.is_empty() => Ok(dynamic::ConfigResource::Topic(name)),
+        ResourceType::Topic => check_name(&name).map(|()| dynamic::ConfigResource::Topic(name)),
         ResourceType::Broker if name.is_empty() => Ok(dynamic::ConfigResource::Broker(None)),
         ResourceType::Broker => {
             let id = name.parse::<i32>().ok().filter(|id| *id >= 0);

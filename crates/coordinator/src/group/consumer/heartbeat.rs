@@ -168,9 +168,11 @@ impl ConsumerUpdate<'_> {
             assignor: request.assignor.clone().or_else(|| known.assignor.clone()),
             classic: None,
         };
+        let assignor = self.assignor();
         let subscription = self.subscribe(&member, metadata)?;
-        if subscription.new_epoch || self.has_stale_topics() {
-            self.refresh_topics(subscription.new_epoch);
+        let new_epoch = subscription.new_epoch || self.assignor() != assignor;
+        if new_epoch || self.has_stale_topics() {
+            self.refresh_topics(new_epoch);
         }
         self.assign_if_due();
         let after = self.reconcile(member_id, subscription.changed, request.owned.as_ref())?;

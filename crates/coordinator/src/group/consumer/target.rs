@@ -17,6 +17,12 @@ use klamm_base::error::{ApiError, ErrorCode};
 type Subscription<'a> = (&'a BTreeSet<Arc<str>>, Option<&'a Arc<str>>);
 
 impl ConsumerUpdate<'_> {
+    /// Returns the assignor that most members request, or else the configured one.
+    pub(super) fn assignor(&self) -> Assignor {
+        let preferred = self.group.preferred_assignor().and_then(|name| Assignor::by_name(name));
+        preferred.unwrap_or_else(|| self.settings.default_assignor())
+    }
+
     /// Computes the target assignment of the group epoch. Postpones it to a later heartbeat if the last assignment is
     /// too recent (`consumer.assignment.interval.ms`, KIP-1263).
     pub(super) fn assign_if_due(&mut self) {
@@ -27,8 +33,7 @@ impl ConsumerUpdate<'_> {
         if self.is_target_recent(interval_ms) {
             return;
         }
-        let preferred = self.group.preferred_assignor().and_then(|name| Assignor::by_name(name));
-        let assignor = preferred.unwrap_or_else(|| self.settings.default_assignor());
+        let assignor = self.assignor();
         let assignment = assignor.assign(&self.group_spec());
         let epoch = self.group.epoch;
         let (members, assignor) = (self.record_target(epoch, assignment), assignor.name());

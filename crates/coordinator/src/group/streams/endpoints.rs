@@ -72,9 +72,9 @@ impl StreamsUpdate<'_> {
                 .chain(subtopology.repartition_source_topics.keys())
                 .collect();
             for topic in names.into_iter().filter_map(|name| self.cluster.topic(name)) {
-                let count = usize::try_from(topic.partitions).unwrap_or(0);
-                let own = partitions.entry(topic.name.clone()).or_default();
-                own.extend(tasks.iter().copied().take(count));
+                for task in tasks.range(..topic.partitions) {
+                    partitions.entry(topic.name.clone()).or_default().push(*task);
+                }
             }
         }
         partitions

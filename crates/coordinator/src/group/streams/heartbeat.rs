@@ -149,7 +149,12 @@ impl StreamsUpdate<'_> {
             self.fence(member_id);
         }
         let (member_id, member_epoch) = (member_id.clone(), request.member_epoch);
-        Ok(StreamsHeartbeatAnswer { member_id, member_epoch, ..StreamsHeartbeatAnswer::default() })
+        Ok(StreamsHeartbeatAnswer {
+            member_id,
+            member_epoch,
+            acceptable_recovery_lag: -1,
+            ..StreamsHeartbeatAnswer::default()
+        })
     }
 
     /// Handles the heartbeat of a member that joins or stays.
@@ -181,7 +186,7 @@ impl StreamsUpdate<'_> {
                  application."
             ),
         }));
-        let sends_assignment = joins || member.current.assigned != after.current.assigned;
+        let is_reassigned = member.current.assigned != after.current.assigned;
         let times = self.cluster.streams_times_of(&self.group.group_id);
         let wants_description = request.describes_topology && self.asks_for_description(&statuses);
         if request.describes_topology {
@@ -195,12 +200,12 @@ impl StreamsUpdate<'_> {
             acceptable_recovery_lag: times.acceptable_recovery_lag,
             wants_description,
             statuses,
-            tasks: sends_assignment.then(|| after.current.assigned.without_epochs()),
+            tasks: (joins || is_reassigned).then(|| after.current.assigned.without_epochs()),
             missing_topics: configured.missing.clone(),
             ..StreamsHeartbeatAnswer::default()
         };
         let has_moved = member.metadata.user_endpoint != after.metadata.user_endpoint;
-        let has_other_tasks = sends_assignment && after.metadata.user_endpoint.is_some();
+        let has_other_tasks = is_reassigned && after.metadata.user_endpoint.is_some();
         self.set_endpoints(&after, has_moved || has_other_tasks, request.endpoint_epoch, &mut answer);
         Ok(answer)
     }

@@ -86,10 +86,6 @@ struct Page<'a> {
 impl Page<'_> {
     /// Adds a topic starting at partition `first`, as far as there is room. Returns true if there is room for more.
     fn add(&mut self, name: &str, first: i32, only_existing: bool) -> bool {
-        if self.left == 0 {
-            self.end_before(name, 0);
-            return false;
-        }
         let may_see = if only_existing {
             self.context.may_see(Operation::Describe, ResourceType::Topic, name)
         } else {
@@ -101,6 +97,11 @@ impl Page<'_> {
                 self.response.topics.push(hidden);
             }
             return true;
+        }
+        // This follows the permission check, because the cursor reveals the name.
+        if self.left == 0 {
+            self.end_before(name, 0);
+            return false;
         }
         let Some(topic) = self.image.topics.get(name) else {
             if !only_existing {
