@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cli::{Arguments, Environment};
 use klamm_broker::{AdminListen, RegistryListener, Settings, Startup, bootstrap_address};
+use klamm_config::kafka3;
 use klamm_metadata::command::NewTopic;
 use klamm_server::logging::LogLevels;
 
@@ -112,10 +113,11 @@ impl Builder {
             );
         }
         config.entry("listeners".to_owned()).or_insert_with(|| "PLAINTEXT://127.0.0.1:0".to_owned());
+        let mut warnings = kafka3::translate(&mut config);
         let overrides = config.iter().map(|(key, value)| format!("--override={key}={value}"));
         let arguments = ["klamm", "--ephemeral"].map(str::to_owned).into_iter().chain(overrides);
         let settings = Arguments::try_parse_from(arguments)?.settings(&Environment::default())?;
-        let warnings = settings.warnings_for_test();
+        warnings.extend(settings.warnings_for_test().into_iter().map(str::to_owned));
         if !warnings.is_empty() {
             return Err(warnings.join("; ").into());
         }

@@ -176,6 +176,10 @@ pub(super) fn with_hint(error: clap::Error, arguments: &[OsString]) -> clap::Err
         (None, "serve" | "server" | "start" | "run" | "up" | "broker", _) => {
             "klamm runs a broker without a command".to_owned()
         }
+        (None, "stop" | "down" | "shutdown" | "restart", _) => {
+            "a broker runs in the foreground: stop it with Ctrl-C or SIGTERM, or through its service manager"
+                .to_owned()
+        }
         (None, _, Some(name)) if name == word => format!("the command comes first: klamm {name} …"),
         (None, _, Some(name)) => format!("did you mean klamm {name}?"),
         (None, _, None) => "klamm -h lists the commands".to_owned(),
@@ -210,6 +214,7 @@ mod tests {
             ("help sqll", "mean klamm sql?"),
             ("producer", "mean klamm produce?"),
             ("serve", "without a command"),
+            ("stop", "Ctrl-C"),
             ("xyz", "klamm -h"),
             ("--port 9093", "--listen"),
             ("-b h:1 topics", "follows the command"),

@@ -9,7 +9,7 @@ use super::{Action, Arguments, Environment, NodeOptions, commands, import};
 
 /// Options that may also follow `cluster`. They are not global: clap would drop the values before a subcommand if
 /// there are some after it.
-const OF_NODES: [&str; 11] = [
+const OF_NODES: [&str; 12] = [
     "admin_listen",
     "tls",
     "users",
@@ -18,6 +18,7 @@ const OF_NODES: [&str; 11] = [
     "secrets-dir",
     "schema-registry",
     "remote",
+    "kafka-version",
     "console",
     "console-host",
     "console-schema-registry",

@@ -14,7 +14,7 @@ use klamm_config::draft::Draft;
 use klamm_config::dynamic::{self, ConfigResource};
 use klamm_config::key::ConfigError;
 use klamm_config::listener::{self, Listener, SecurityProtocol};
-use klamm_config::{BrokerConfig, file, key_warnings, overrides, providers, remote, seed_topic};
+use klamm_config::{BrokerConfig, file, kafka3, key_warnings, overrides, providers, seed_topic};
 use klamm_security::acl::AclParts;
 
 mod arguments;
@@ -125,10 +125,11 @@ impl Arguments {
         values.extend(listener::with_derived(environment.keys()?, &values));
         let overrides = self.overrides(environment)?;
         values.extend(overrides.clone());
-        values.extend(
-            self.node.remote(environment)?.map(|url| (remote::URL.to_owned(), url.trim().to_owned())),
-        );
+        values.extend(self.node.keys(environment)?);
         warnings.extend(providers::resolve(&mut values, &environment.texts())?);
+        if environment.is_of_test_helper()? {
+            warnings.extend(kafka3::translate(&mut values));
+        }
         let given = |items: &[String]| items.iter().any(|item| !item.trim().is_empty());
         if self.has_listeners_of_test(environment)? {
             self.prefer_port(&mut values)?;

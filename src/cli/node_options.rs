@@ -7,10 +7,12 @@ use clap::{Arg, ArgMatches, ValueHint, value_parser};
 
 use super::{Environment, console};
 use klamm_config::key::ConfigError;
+use klamm_config::{kafka_version, remote};
 
 pub(super) const USERS_FILE: &str = "KLAMM_USERS_FILE";
 pub(super) const SECRETS_DIR: &str = "KLAMM_SECRETS_DIR";
 pub(super) const REMOTE: &str = "KLAMM_REMOTE";
+pub(super) const KAFKA_VERSION: &str = "KLAMM_KAFKA_VERSION";
 
 /// Values from the command line. The methods fall back on the variables, and validate both alike.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +21,7 @@ pub(crate) struct NodeOptions {
     pub(super) secrets_dir: Option<PathBuf>,
     pub(super) schema_registry: Option<String>,
     pub(super) remote: Option<String>,
+    pub(super) kafka_version: Option<String>,
     pub(super) console: Option<String>,
     pub(super) console_host: Option<String>,
     pub(super) console_schema_registry: Option<String>,
@@ -26,7 +29,7 @@ pub(crate) struct NodeOptions {
 
 impl NodeOptions {
     /// Definitions of the options, whose ids are their long names.
-    pub(super) fn definitions() -> [Arg; 7] {
+    pub(super) fn definitions() -> [Arg; 8] {
         let option = |name: &'static str| Arg::new(name).long(name).value_hint(ValueHint::AnyPath);
         let path = |name| option(name).value_parser(value_parser!(PathBuf));
         let text = |name| option(name).value_parser(NonEmptyStringValueParser::new());
@@ -52,6 +55,10 @@ impl NodeOptions {
                 "Tiered storage for topics with remote.storage.enable=true: s3://BUCKET/PREFIX, az://CONTAINER/PREFIX, \
                  gs://BUCKET/PREFIX or a directory; all nodes of a cluster need the same (variable: KLAMM_REMOTE)",
             ),
+            text("kafka-version").value_name("VERSION").help(
+                "Offer clients only the APIs, versions and features of this release of Apache Kafka: 3.9, or 4.0 to 4.4 \
+                 (variable: KLAMM_KAFKA_VERSION) [default: those of 4.4, and the request versions that 4.0 removed]",
+            ),
             text("console").value_name("on|read-only|off").help(
                 "Web console on the HTTP port (variable: KLAMM_CONSOLE) [default: on if the broker has users or the port is on loopback]",
             ),
@@ -71,6 +78,7 @@ impl NodeOptions {
             secrets_dir: matches.get_one("secrets-dir").cloned(),
             schema_registry: matches.get_one("schema-registry").cloned(),
             remote: matches.get_one("remote").cloned(),
+            kafka_version: matches.get_one("kafka-version").cloned(),
             console: matches.get_one("console").cloned(),
             console_host: matches.get_one("console-host").cloned(),
             console_schema_registry: matches.get_one("console-schema-registry").cloned(),
@@ -84,6 +92,7 @@ impl NodeOptions {
             secrets_dir: self.secrets_dir.or(other.secrets_dir),
             schema_registry: self.schema_registry.or(other.schema_registry),
             remote: self.remote.or(other.remote),
+            kafka_version: self.kafka_version.or(other.kafka_version),
             console: self.console.or(other.console),
             console_host: self.console_host.or(other.console_host),
             console_schema_registry: self.console_schema_registry.or(other.console_schema_registry),
@@ -98,21 +107,30 @@ impl NodeOptions {
         self.secrets_dir.clone().or_else(|| environment.path(SECRETS_DIR))
     }
 
-    pub(super) fn remote<'a>(&'a self, environment: &'a Environment) -> Result<Option<&'a str>, ConfigError> {
-        environment.option_or_text(self.remote.as_deref(), REMOTE)
+    /// Returns the configuration keys that options stand for.
+    pub(super) fn keys(&self, environment: &Environment) -> Result<Vec<(String, String)>, ConfigError> {
+        let values = [
+            (remote::URL, environment.option_or_text(self.remote.as_deref(), REMOTE)?),
+            (kafka_version::KEY, environment.option_or_text(self.kafka_version.as_deref(), KAFKA_VERSION)?),
+        ];
+        Ok(values
+            .into_iter()
+            .filter_map(|(key, value)| Some((key.to_owned(), value?.trim().to_owned())))
+            .collect())
     }
 
     /// Settings that the processes of `klamm cluster` get as variables, which keeps URLs out of their command lines.
     pub(super) fn child_variables(&self, environment: &Environment) -> Vec<(&'static str, String)> {
-        let of_console = [
+        let given = [
+            (KAFKA_VERSION, &self.kafka_version),
             (console::MODE, &self.console),
             (console::HOSTS, &self.console_host),
             (console::REGISTRY, &self.console_schema_registry),
         ];
-        let of_console = of_console.into_iter().filter_map(|(name, option)| {
+        let given = given.into_iter().filter_map(|(name, option)| {
             Some((name, environment.option_or_text(option.as_deref(), name).ok()??.to_owned()))
         });
         let remote = self.remote.as_deref().or_else(|| environment.text(REMOTE).ok()?);
-        of_console.chain(remote.map(|url| (REMOTE, url.to_owned()))).collect()
+        given.chain(remote.map(|url| (REMOTE, url.to_owned()))).collect()
     }
 }

@@ -9,7 +9,7 @@ use clap::error::ErrorKind;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use tokio_util::sync::CancellationToken;
 
-use super::node_options::{REMOTE, SECRETS_DIR, USERS_FILE};
+use super::node_options::{KAFKA_VERSION, REMOTE, SECRETS_DIR, USERS_FILE};
 use super::registry::SCHEMA_REGISTRY;
 use super::{
     Action, Arguments, ClusterError, ClusterOptions, CommandLine, Environment, FormatOptions,
@@ -80,6 +80,7 @@ impl Invocation {
             (SECRETS_DIR, node.secrets_dir.map(OsString::from)),
             (SCHEMA_REGISTRY, node.schema_registry.map(OsString::from)),
             (REMOTE, node.remote.map(OsString::from)),
+            (KAFKA_VERSION, node.kafka_version.map(OsString::from)),
             (console::MODE, node.console.map(OsString::from)),
             (console::HOSTS, node.console_host.map(OsString::from)),
             (console::REGISTRY, node.console_schema_registry.map(OsString::from)),

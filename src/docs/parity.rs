@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use klamm_config::listener::ListenerKind;
+use klamm_protocol::removed::Translation;
 use klamm_server::api::advertised;
 
 /// Versions on one listener; `None` if it does not serve the API.
@@ -49,6 +50,7 @@ fn klamm() -> BTreeMap<i16, Ranges> {
 fn reason(key: i16) -> &'static str {
     match key {
         71 | 72 => "Kafka: only where a plugin receives metrics; klamm receives them itself",
+        _ if Translation::of(key, 0).is_some() => "[older clients](../start/clients.md#older-clients)",
         _ => "not yet",
     }
 }

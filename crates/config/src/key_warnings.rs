@@ -9,7 +9,7 @@ use crate::security::SECURITY_KEYS;
 use crate::spelling::nearest;
 use crate::topic::TOPIC_KEYS;
 use crate::unsupported::{self, reason};
-use crate::{providers, remote, unused};
+use crate::{kafka3, providers, remote, unused};
 
 /// Returns an error if a key is set that must not be ignored.
 pub fn refuse(values: &BTreeMap<String, String>) -> Result<(), ConfigError> {
@@ -110,6 +110,12 @@ fn key_status(name: &str, value: &str) -> KeyStatus {
     }
     if name.starts_with("zookeeper.") {
         return KeyStatus::NoEffect("klamm stores its own metadata, as Kafka does since 4.0");
+    }
+    if kafka3::OBSOLETE.contains(&name) {
+        return KeyStatus::NoEffect("obsolete since Kafka 4.0");
+    }
+    if let Some(successors) = kafka3::successors(name) {
+        return KeyStatus::Unknown(format!(", as Kafka has removed it: set {}", successors.join(" and ")));
     }
     if unused::covers(name) || providers::is_provider_key(name) {
         return KeyStatus::Supported;

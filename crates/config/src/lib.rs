@@ -12,6 +12,7 @@
 //! - [`security`]: TLS, SASL and access control;
 //! - [`draft`]: keys from other sources: variables of `images`, and system properties ([`java_options`]) about
 //!   security ([`java_security`]); [`unused`]: security keys without effect; [`spelling`]: misspelt keys;
+//! - [`kafka3`]: translation of Kafka 3's settings; [`kafka_version`]: the releases of `--kafka-version`;
 //! - [`overrides`]: syntax of `KLAMM_OVERRIDE`;
 //! - [`providers`]: values that are read from other sources;
 //! - `reference`: tables of the manual.
@@ -30,6 +31,8 @@ pub mod group;
 mod images;
 pub mod java_options;
 pub mod java_security;
+pub mod kafka3;
+pub mod kafka_version;
 pub mod key;
 pub mod key_warnings;
 pub mod listener;

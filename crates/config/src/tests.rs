@@ -54,7 +54,7 @@ fn declares_all_keys_like_kafka() {
     names.sort_unstable();
     let all = names.len();
     names.dedup();
-    assert_eq!((names.len(), all), (388, 388), "each in one table");
+    assert_eq!((names.len(), all), (389, 389), "each in one table");
     for line in DEFINITIONS.lines() {
         let [of, name, kind, default, valid, update, internal] = line.split('\t').collect::<Vec<_>>()[..]
         else {
@@ -418,6 +418,7 @@ fn group_defaults_come_from_broker_keys() {
     assert_eq!(find("share.isolation.level").source, Group);
     assert_eq!(find("share.isolation.level").synonyms.len(), 2);
     assert_eq!(find("share.auto.offset.reset").source, Unset);
+    assert_eq!(find("streams.assignor.name").value.as_deref(), Some("sticky"));
     let metrics = describe::client_metrics(&map(&[("interval.ms", "1000")]));
     assert_eq!(
         metrics.iter().filter(|key| key.source == super::describe::ConfigSource::ClientMetrics).count(),

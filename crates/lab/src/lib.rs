@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -34,6 +34,7 @@ use parking_lot::Mutex;
 use cluster::{Plan, VirtualCluster};
 use klamm_base::process::temporary::Temporary;
 use klamm_broker::Lease;
+use klamm_config::kafka_version::{self, Release};
 use klamm_server::faults::Faults;
 use klamm_server::logging::LogLevels;
 use klamm_storage::Snapshot;
@@ -57,6 +58,8 @@ pub struct Lab {
     /// Holds the few files that are not in memory.
     directory: Temporary,
     levels: LogLevels,
+    /// The `--kafka-version` of this process, which is the default of its clusters.
+    release: OnceLock<&'static Release>,
 }
 
 /// Error of a lab operation.
@@ -85,6 +88,7 @@ impl Lab {
             created: AtomicU64::new(0),
             directory,
             levels,
+            release: OnceLock::new(),
         }))
     }
 
@@ -95,6 +99,9 @@ impl Lab {
 
     /// Adds the broker of this process.
     pub fn adopt(&self, broker: &klamm_broker::Broker, faults: Arc<Faults>) {
+        if let Some(release) = broker.handles().upgrade().and_then(|handles| handles.release) {
+            self.release.get_or_init(|| release);
+        }
         let main = VirtualCluster::of_broker(MAIN, broker, faults);
         self.clusters.lock().insert(MAIN.to_owned(), main);
     }
@@ -115,7 +122,14 @@ impl Lab {
     ///
     /// # Errors
     /// If the name is taken, the configuration is invalid, or no port is available.
-    pub async fn create(&self, name: Option<String>, plan: Plan) -> Result<Arc<VirtualCluster>, LabError> {
+    pub async fn create(
+        &self,
+        name: Option<String>,
+        mut plan: Plan,
+    ) -> Result<Arc<VirtualCluster>, LabError> {
+        if let Some(release) = self.release.get() {
+            plan.config.entry(kafka_version::KEY.to_owned()).or_insert_with(|| release.name.to_owned());
+        }
         let number = self.created.fetch_add(1, Ordering::Relaxed) + 1;
         let name = name.unwrap_or_else(|| format!("c{number}"));
         check_name(&name)?;

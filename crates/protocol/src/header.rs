@@ -6,6 +6,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::guard::is_flexible;
+use super::removed;
 use super::wire::{DecodeError, Field, Form, read_uvarint, take};
 
 /// API key of ApiVersions, which has its own rules (KIP-511). Its response header never has tagged fields,
@@ -37,8 +38,8 @@ pub enum HeaderError {
 }
 
 impl RequestHeader {
-    /// Takes the header off a frame and leaves the body. Accepts every API of Kafka, and ApiVersions in any
-    /// version, whether or not this broker supports them.
+    /// Takes the header off a frame and leaves the body. Accepts every API of Kafka, the [`removed`] versions
+    /// of clients, and ApiVersions in any version, whether or not this broker supports them.
     pub fn decode(frame: &mut Bytes) -> Result<Self, HeaderError> {
         let Some(&[k0, k1, v0, v1, c0, c1, c2, c3]) = frame.first_chunk() else {
             return Err(HeaderError::TooShort(frame.len()));
@@ -48,6 +49,7 @@ impl RequestHeader {
         let flexible = match is_flexible(api_key, api_version) {
             Some(flexible) => flexible,
             None if api_key == API_VERSIONS => true,
+            None if removed::is_of_client(api_key, api_version) => false,
             None => return Err(HeaderError::Unsupported { api_key, api_version, correlation_id }),
         };
         let mut rest = frame.slice(8..);

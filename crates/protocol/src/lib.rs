@@ -2,6 +2,7 @@
 //!
 //! A frame is decoded in this order:
 //! - [`header`]: the headers of requests and responses.
+//! - [`removed`]: translates the versions that Kafka 4 removed.
 //! - [`guard`]: checks the body against the [shape] of its message, and refuses incomplete ones. The
 //!   decoders allocate memory for every count that they read, so nothing is decoded without this check.
 //! - [`messages`]: the bodies. Most types are from the crate. klamm has its own for those that the crate
@@ -21,6 +22,7 @@ pub mod json;
 pub mod messages;
 pub mod pattern;
 pub mod producer_snapshot;
+pub mod removed;
 pub mod schema;
 pub mod shape;
 pub mod tags;

@@ -34,7 +34,10 @@ pub(crate) async fn print_versions(cluster: &Cluster, output: Output<'_>) -> Res
         let rack = node.rack.as_ref().map_or("null", |rack| rack.as_str());
         let (host, port, is_fenced) = (node.host.as_str(), node.port, node.is_fenced);
         write!(output, "{host}:{port} (id: {id} rack: {rack} isFenced: {is_fenced}) -> ")?;
-        match cluster.ask_node(id, versions_request()).await {
+        // Under its usual name, klamm's client is exempt from `--kafka-version`. This tool shows what other clients get.
+        let mut request = versions_request();
+        request.client_software_name.push_str("-tool");
+        match cluster.ask_node(id, request).await {
             Ok(response) => {
                 check(response.error_code, None)?;
                 writeln!(output, "{}", describe(&response))?;

@@ -731,14 +731,14 @@ fn exported_metadata() {
     assert_eq!(dumped.stdout.matches(r#""type":"PARTITION_RECORD""#).count(), 3, "{}", dumped.stdout);
 }
 
-/// Versions that Apache Kafka 4.4.0 advertises for the APIs that klamm serves.
+/// Versions that Apache Kafka 4.4.0 advertises for the APIs that klamm serves, with those that klamm translates.
 const API_VERSIONS: &[(&str, u8, &str, u8)] = &[
     ("Produce", 0, "0 to 13", 13),
     ("Fetch", 1, "4 to 18", 18),
-    ("ListOffsets", 2, "1 to 11", 11),
+    ("ListOffsets", 2, "0 to 11", 11),
     ("Metadata", 3, "0 to 13", 13),
-    ("OffsetCommit", 8, "2 to 10", 10),
-    ("OffsetFetch", 9, "1 to 10", 10),
+    ("OffsetCommit", 8, "0 to 10", 10),
+    ("OffsetFetch", 9, "0 to 10", 10),
     ("FindCoordinator", 10, "0 to 6", 6),
     ("JoinGroup", 11, "0 to 9", 9),
     ("Heartbeat", 12, "0 to 4", 4),
@@ -747,14 +747,14 @@ const API_VERSIONS: &[(&str, u8, &str, u8)] = &[
     ("DescribeGroups", 15, "0 to 6", 6),
     ("ListGroups", 16, "0 to 5", 5),
     ("ApiVersions", 18, "0 to 5", 5),
-    ("CreateTopics", 19, "2 to 7", 7),
-    ("DeleteTopics", 20, "1 to 6", 6),
+    ("CreateTopics", 19, "0 to 7", 7),
+    ("DeleteTopics", 20, "0 to 6", 6),
     ("DeleteRecords", 21, "0 to 2", 2),
     ("InitProducerId", 22, "0 to 5", 5),
-    ("OffsetForLeaderEpoch", 23, "2 to 4", 4),
-    ("DescribeConfigs", 32, "1 to 4", 4),
+    ("OffsetForLeaderEpoch", 23, "0 to 4", 4),
+    ("DescribeConfigs", 32, "0 to 4", 4),
     ("AlterConfigs", 33, "0 to 2", 2),
-    ("DescribeLogDirs", 35, "1 to 5", 5),
+    ("DescribeLogDirs", 35, "0 to 5", 5),
     ("CreatePartitions", 37, "0 to 3", 3),
     ("DeleteGroups", 42, "0 to 3", 3),
     ("IncrementalAlterConfigs", 44, "0 to 1", 1),

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use klamm_protocol::removed::Translation;
 use klamm_server::api::advertised;
 use protocol_tests::server::{Client, Server, versions_request};
 
@@ -41,8 +42,9 @@ async fn api_versions_equal_those_of_apache_kafka() {
         let ours: Ranges = advertised().iter().map(|api| (api.key, (api.min, api.max))).collect();
         assert_eq!(ranges, ours);
         let kafka: Ranges = controller.into_iter().chain(broker).collect();
-        for (key, range) in ours.iter().filter(|(key, _)| kafka.contains_key(key)) {
-            assert_eq!(range, &kafka[key], "versions of API {key}");
+        for api in advertised().iter().filter(|api| kafka.contains_key(&api.key)) {
+            let min = Translation::of(api.key, api.min).map_or(api.min, |translation| translation.current);
+            assert_eq!((min, api.max), kafka[&api.key], "versions of {}", api.name);
         }
     } else {
         assert_eq!(ranges, broker, "a broker of Apache Kafka");

@@ -23,6 +23,8 @@ mod list_offsets;
 mod metadata;
 mod produce;
 mod quotas;
+mod releases;
+mod removed;
 mod security;
 mod share_groups;
 mod share_state;

@@ -76,7 +76,7 @@ async fn every_version_of_every_api_is_answered() {
 
 #[tokio::test]
 async fn advertised_versions_equal_those_of_apache_kafka() {
-    let server = Server::start().await;
+    let server = Server::with(&[("klamm.kafka.version", "4.4")]).await;
     let mut client = server.connect().await;
     let request = klamm_protocol::messages::ApiVersionsRequest::default();
     let answer = client.call(0, &request).await;

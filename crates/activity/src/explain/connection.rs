@@ -1,7 +1,10 @@
-//! Connections that were closed without an error code, and failed logins.
+//! Connections that were closed without an error code, failed logins, and clients that Kafka 4 would refuse.
 
 use super::Explanation;
 use crate::text::{self, sentence};
+
+/// Name of the entry about a client that was served, and that Kafka 4 would refuse.
+pub const OUTDATED: &str = "REMOVED_IN_KAFKA_4";
 
 /// Listener of a connection.
 #[derive(Clone, Copy, Debug)]
@@ -68,10 +71,16 @@ pub fn closed(listener: Listener<'_>, stage: Stage, reason: &str) -> Explanation
             &settings,
         ),
         Stage::Frame if reason.starts_with("mechanism ") => ("UNSUPPORTED_SASL_MECHANISM", logged, &settings),
+        // These reasons name their fix.
+        Stage::Frame
+            if reason.starts_with("unsupported ") && (says("message formats") || says("--kafka-version")) =>
+        {
+            ("UNSUPPORTED_VERSION", logged, "")
+        }
         Stage::Frame if reason.starts_with("unsupported ") || says("unknown API") => (
             "UNSUPPORTED_VERSION",
             format!("The listener {name} does not serve the request: {reason}."),
-            "Connect to a broker listener, and use a client for Kafka 2.1 or later that negotiates versions. Remove a \
+            "Connect to a broker listener, and use a client for Kafka 0.11 or later that negotiates versions. Remove a \
              fixed broker version, such as `api_version` or `broker.version.fallback`, from its configuration.",
         ),
         Stage::Frame if reason.starts_with("session has expired") => (
@@ -100,6 +109,18 @@ fn tls_fix(reason: &str) -> &'static str {
          broker's truststore, with a name that `ssl.principal.mapping.rules` accepts."
     } else {
         "Check that the client trusts the broker's CA, connects by a name in its certificate, and offers TLS 1.2 or 1.3."
+    }
+}
+
+/// Explains a request in a version that Kafka 4 removed.
+pub fn outdated(api: &str, version: i16) -> Explanation {
+    Explanation {
+        error: OUTDATED,
+        cause: format!("The client sends {api} version {version}. klamm serves it, but Kafka 4 would refuse it (KIP-896)."),
+        fix: "Before moving to Kafka 4, upgrade the client's library. If it has a fixed Kafka version, such as `Version` in \
+              sarama or `api_version` in kafka-python, raise that to 2.1 or later."
+            .to_owned(),
+        is_fix_private: false,
     }
 }
 

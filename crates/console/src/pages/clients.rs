@@ -14,6 +14,7 @@ use crate::ui::format::{UNKNOWN, ago, byte_rate, clipped, compact, duration, num
 use crate::ui::layout::Section;
 use crate::ui::{self, Paging, Tone};
 use crate::visit::Visit;
+use klamm_activity::explain::connection::OUTDATED;
 use klamm_activity::{Client, Query, Report};
 use klamm_base::types::{NodeId, TimestampMs};
 
@@ -211,7 +212,8 @@ pub(super) fn refusal_table(refusals: &[Refused], now_ms: TimestampMs) -> Markup
         @for Refused { node, refusal, is_resolved } in refusals {
             tr {
                 td.wide {
-                    (ui::badge(Tone::Bad, &refusal.error)) " " span.muted { (refusal.api) }
+                    @let tone = if refusal.error == OUTDATED { Tone::Warning } else { Tone::Bad };
+                    (ui::badge(tone, &refusal.error)) " " span.muted { (refusal.api) }
                     @if *is_resolved { " " (ui::badge(Tone::Good, "The topic exists now")) }
                     (ui::explanation(&refusal.cause, &refusal.fix))
                 }

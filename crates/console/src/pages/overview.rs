@@ -16,6 +16,7 @@ use crate::ui::format::{ago, byte_rate, clipped, compact, duration, number};
 use crate::ui::layout::Section;
 use crate::ui::{self, Tone};
 use crate::visit::Visit;
+use klamm_activity::explain::connection::OUTDATED;
 use klamm_activity::problems::Finding;
 use klamm_activity::{Query, Report, Sample};
 use klamm_base::types::TimestampMs;
@@ -89,6 +90,9 @@ fn client_problems(refusals: Vec<Refused>, now_ms: TimestampMs) -> impl Iterator
     recent.take(REFUSALS_SHOWN).map(|refusal| Problem {
         severity: Tone::Info,
         title: match refusal.client_id.as_str() {
+            id if refusal.error == OUTDATED => {
+                format!("Kafka 4 would refuse client {:?} at {}", clipped(id, 60), refusal.host)
+            }
             "" => format!("A client at {} got {}", refusal.host, refusal.error),
             id => format!("Client {:?} at {} got {}", clipped(id, 60), refusal.host, refusal.error),
         },

@@ -7,7 +7,7 @@ use super::listeners::{BOOTSTRAP, VOTERS};
 use super::setup::{Setup, is_true};
 use super::{Host, Values};
 use klamm_config::ConfigError;
-use klamm_config::security::AUTHORIZER;
+use klamm_config::kafka3::Translation;
 
 /// Effect of a variable.
 #[derive(Clone, Copy)]
@@ -120,9 +120,6 @@ const CONFLUENT_RUN: &str = "/etc/confluent/docker/run";
 const CONFLUENT_LAUNCH: &str = "/etc/confluent/docker/launch";
 /// Sourced by cp-kafka's scripts.
 const CONFLUENT_VARIABLES: &str = "/etc/confluent/docker/bash-config";
-/// Authorizers of clusters with ZooKeeper. They enforce the same ACLs as that of KRaft.
-const FORMER_AUTHORIZERS: [&str; 2] =
-    ["kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"];
 
 fn matches(name: &str, pattern: &str) -> bool {
     pattern.strip_suffix('*').map_or(name == pattern, |start| name.starts_with(start))
@@ -233,14 +230,14 @@ pub(super) fn apply(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
             }
         }
     }
-    // With ZooKeeper this asks for a generated id.
-    if setup.key("broker.id").as_deref() == Some("-1") {
-        setup.remove_variables("broker.id");
+    let Translation { removed, set, warnings } = Translation::of(&|key| setup.key(key));
+    for key in removed {
+        setup.remove_variables(key);
     }
-    let authorizer = "authorizer.class.name";
-    if setup.key(authorizer).is_some_and(|class| FORMER_AUTHORIZERS.contains(&class.as_str())) {
-        setup.set(authorizer, AUTHORIZER);
+    for (key, value) in set {
+        setup.set(key, &value);
     }
+    setup.warnings.extend(warnings);
     Ok(())
 }
 

@@ -27,6 +27,7 @@ use super::{Lab, LabError, config};
 use body::{Body, Parameters};
 use klamm_broker::Lease;
 use klamm_client::cluster::Cluster;
+use klamm_config::kafka3;
 use klamm_config::seed_topic::{self, raised_replication};
 use klamm_metadata::command::NewTopic;
 use klamm_security::caller::Caller;
@@ -191,6 +192,7 @@ fn plan(lab: &Lab, request: &NewCluster) -> Result<(Plan, Vec<String>), Refusal>
         };
         given.insert(key.clone(), text);
     }
+    warnings.extend(kafka3::translate(&mut given));
     warnings.extend(config::warnings(&given));
     let mut config = from.as_ref().map(|snapshot| snapshot.config.clone()).unwrap_or_default();
     config.retain(|key, _| !config::ADDRESS_KEYS.contains(&key.as_str()));

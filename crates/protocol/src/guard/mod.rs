@@ -82,8 +82,13 @@ pub fn check(api_key: i16, api_version: i16, body: &Bytes) -> Result<(), GuardEr
 
 /// Checks a request body and returns its size in bytes.
 pub fn length(api_key: i16, api_version: i16, body: &[u8]) -> Result<usize, GuardError> {
+    let unknown = GuardError { api_key, api_version, at: 0, problem: Problem::Unsupported };
+    walk(shape(api_key).ok_or(unknown)?, api_key, api_version, body)
+}
+
+/// Checks a request body against this shape, and returns its size in bytes.
+pub(crate) fn walk(shape: &Shape, api_key: i16, api_version: i16, body: &[u8]) -> Result<usize, GuardError> {
     let refuse = |at, problem| GuardError { api_key, api_version, at, problem };
-    let shape = shape(api_key).ok_or(refuse(0, Problem::Unsupported))?;
     if api_version < shape.versions.0 || shape.versions.1 < api_version {
         return Err(refuse(0, Problem::Unsupported));
     }

@@ -187,7 +187,7 @@ macro_rules! own_messages {
 }
 
 /// Returns the shape of a request by its schema.
-const fn shape_of<T: Schema>() -> Shape {
+pub(crate) const fn shape_of<T: Schema>() -> Shape {
     let (name, _) = T::NAME.split_at(T::NAME.len() - "Request".len());
     Shape {
         name,

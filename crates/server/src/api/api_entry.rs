@@ -14,7 +14,7 @@ pub struct ApiEntry {
     pub min: i16,
     /// Highest version.
     pub max: i16,
-    /// Lowest supported version. Only Produce advertises lower ones.
+    /// Lowest version of the handler. Lower advertised ones are translated to it, except those of Produce.
     pub served_from: i16,
     /// True if a request can start while earlier ones of its connection are running.
     pub(crate) pipelined: bool,
@@ -27,7 +27,7 @@ pub struct ApiEntry {
 }
 
 impl ApiEntry {
-    /// True if requests of this version are handled.
+    /// True if the handler takes requests of this version.
     pub fn serves(&self, version: i16) -> bool {
         self.served_from <= version && version <= self.max
     }

@@ -1,17 +1,20 @@
-//! Path of a request from its frame to its handler: the API lookup, the lab's fault rules, the check of the body, and
-//! forwarding to the controller.
+//! Path of a request from its frame to its handler: the API lookup, the translation of a removed version, the limit of
+//! `--kafka-version`, the lab's fault rules, the check of the body, and forwarding to the controller.
 
 use bytes::Bytes;
 
+use super::activity::outdated;
 use super::context::{Context, Disconnect};
 use super::handlers::{alter_configs, api_versions, incremental_alter_configs};
 use super::request::Request;
 use super::response::Running;
 use super::{call_handler, entry, faults, forward};
 use crate::node::BrokerHandles;
+use klamm_activity::text;
 use klamm_config::listener::ListenerKind;
 use klamm_protocol::guard;
-use klamm_protocol::header::RequestHeader;
+use klamm_protocol::header::{HeaderError, RequestHeader};
+use klamm_protocol::removed::{Translation, has_old_messages};
 
 /// Decodes the header of a frame from a listener of this kind.
 ///
@@ -19,17 +22,53 @@ use klamm_protocol::header::RequestHeader;
 /// The frame is too short, or the API or version is not supported. As in Kafka, this closes the connection.
 pub(crate) fn parse(mut frame: Bytes, listener: ListenerKind) -> Result<Request, Disconnect> {
     let frame_bytes = frame.len();
-    let header =
-        RequestHeader::decode(&mut frame).map_err(|error| Disconnect::Malformed(error.to_string()))?;
+    let header = RequestHeader::decode(&mut frame).map_err(invalid_header)?;
     let (key, version) = (header.api_key, header.api_version);
     let Some(api) = entry(key).filter(|api| listener.serves(api.listeners)) else {
         return Err(Disconnect::Malformed(format!("unsupported api key {key}")));
     };
+    let request = Request { header, api, sent_version: version, frame_bytes, body: frame };
     // Only ApiVersions responds to unknown versions, so that a newer client learns the supported ones.
-    if !api.serves(version) && key != api_versions::KEY {
-        return Err(Disconnect::Malformed(format!("unsupported version {version} of {}", api.name)));
+    if api.serves(version) || key == api_versions::KEY { Ok(request) } else { translate(request) }
+}
+
+#[cold]
+fn invalid_header(error: HeaderError) -> Disconnect {
+    if let HeaderError::Unsupported { api_key, api_version, .. } = error
+        && let Some(api) = entry(api_key)
+    {
+        return Disconnect::Malformed(format!("unsupported version {api_version} of {}", api.name));
     }
-    Ok(Request { header, api, frame_bytes, body: frame })
+    Disconnect::Malformed(error.to_string())
+}
+
+/// Translates a request that its handler does not take.
+#[cold]
+fn translate(request: Request) -> Result<Request, Disconnect> {
+    let (api, version) = (request.api, request.sent_version);
+    let Some(translation) = Translation::of(api.key, version) else {
+        let advice = if has_old_messages(api.key, version) {
+            "message formats 0 and 1 are not served; upgrade the client, or set its Kafka version to 0.11 or later (Version \
+             in sarama, api_version in kafka-python, api.version.request=true in librdkafka)"
+        } else {
+            "ApiVersions lists the supported ones"
+        };
+        return Err(unsupported(&request, advice));
+    };
+    let body = translation
+        .request(request.body)
+        .map_err(|error| Disconnect::Malformed(format!("{}: {error}", api.name)))?;
+    Ok(Request {
+        header: RequestHeader { api_version: translation.current, ..request.header },
+        body,
+        ..request
+    })
+}
+
+fn unsupported(request: &Request, advice: &str) -> Disconnect {
+    let (api, version) = (request.api.name, request.sent_version);
+    let client = text::name(request.header.client_id.as_deref().unwrap_or_default());
+    Disconnect::Malformed(format!("unsupported version {version} of {api} from client {client:?}: {advice}"))
 }
 
 /// Creates a request from a decoded header.
@@ -51,8 +90,21 @@ pub(crate) fn is_delayed(request: &Request, broker: &BrokerHandles) -> bool {
 /// Starts a request, under the lab's fault rules if there are any.
 ///
 /// # Errors
-/// The body is invalid.
+/// The body is invalid, or the release of `--kafka-version` lacks the request.
 pub(crate) fn start(request: Request, context: Context) -> Result<Running, Disconnect> {
+    if let Some(release) = context.release_without(&request) {
+        if request.api.key == api_versions::KEY {
+            return api_versions::refuse(&request.header, Some(release));
+        }
+        let advice = format!(
+            "Kafka {} does not have it; use a client and a client configuration for that release, or change --kafka-version",
+            release.name
+        );
+        return Err(unsupported(&request, &advice));
+    }
+    if request.sent_version != request.header.api_version {
+        outdated::note(&context, &request);
+    }
     match context.broker.faults.clone() {
         Some(faults) => faults::start(request, context, faults, serve),
         None => serve(request, context),
@@ -63,7 +115,7 @@ pub(crate) fn start(request: Request, context: Context) -> Result<Running, Disco
 fn serve(request: Request, context: Context) -> Result<Running, Disconnect> {
     let (key, version) = (request.header.api_key, request.header.api_version);
     if !request.api.serves(version) {
-        return api_versions::refuse(&request.header);
+        return api_versions::refuse(&request.header, None);
     }
     guard::check(key, version, &request.body).map_err(|error| Disconnect::Malformed(error.to_string()))?;
     if request.api.forwarded && forward::is_needed(&context) {

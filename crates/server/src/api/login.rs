@@ -137,10 +137,12 @@ impl LoginState {
         let illegal_state = ErrorCode::IllegalSaslState.code();
         match (request.header.api_key, &mut *self) {
             (api_versions::KEY, Self::Begun) => {
-                if request.api.serves(request.header.api_version) {
+                let context = request.context(broker, connection);
+                if request.api.serves(request.header.api_version)
+                    && context.release_without(&request).is_none()
+                {
                     *self = Self::VersionsKnown;
                 }
-                let context = request.context(broker, connection);
                 let response = async { dispatch::start(request, context)?.await };
                 response.await.map_or_else(LoginReply::from, |response| LoginReply { response, end: None })
             }

@@ -28,6 +28,7 @@ mod permissions;
 mod quorum;
 mod registry_append;
 mod registry_requests;
+mod release;
 mod request;
 mod response;
 mod schemas;
@@ -71,6 +72,9 @@ pub fn advertised() -> &'static [ApiEntry] {
 }
 
 /// Declares the APIs: `key Name versions, mode handler(Request) on listeners => controller, [permissions];`
+///
+/// `advertised from` adds versions that no handler sees: they are [translated](klamm_protocol::removed). Those of Produce
+/// are refused, and only listed, as in Kafka 4, because librdkafka would not compress without them.
 ///
 /// `on controller` and `on both` select the listeners; the default are broker listeners (`listeners` in Kafka's
 /// schemas). With `=> controller`, brokers forward the API to the active controller (`ApiKeys.forwardable`).
@@ -214,14 +218,14 @@ apis! {
         "voter or observer" when handlers::fetch::is_quorum_fetch => [ClusterAction Cluster]
         "follower" when handlers::fetch::is_of_follower => [ClusterAction Cluster for topics.partitions]
         "consumer" => [Read Topic for topics.partitions];
-    2 ListOffsets 1..=11, serial list_offsets(ListOffsetsRequest), [Describe Topic for topics.partitions];
+    2 ListOffsets 1..=11 advertised from 0, serial list_offsets(ListOffsetsRequest), [Describe Topic for topics.partitions];
     3 Metadata 0..=13, serial metadata(MetadataRequest),
         "topics by name" when handlers::metadata::names_topics => [
             Describe Topic for topics, Create Cluster | Create Topic if "to create a missing one"
         ]
         "all topics or by id" => [Describe Topic if "to see one"];
-    8 OffsetCommit 2..=10, serial offset_commit(OffsetCommitRequest), [Read Group, Read Topic for topics];
-    9 OffsetFetch 1..=10, serial offset_fetch(OffsetFetchRequest),
+    8 OffsetCommit 2..=10 advertised from 0, serial offset_commit(OffsetCommitRequest), [Read Group, Read Topic for topics];
+    9 OffsetFetch 1..=10 advertised from 0, serial offset_fetch(OffsetFetchRequest),
         "one group" when handlers::offset_fetch::has_one_group => [Describe Group, Describe Topic if "to see its offsets"]
         "several groups" => [Describe Group for groups, Describe Topic if "to see its offsets"];
     10 FindCoordinator 0..=6, serial find_coordinator(FindCoordinatorRequest),
@@ -238,15 +242,15 @@ apis! {
         [Describe Cluster | Describe Group if "to see one"];
     17 SaslHandshake 0..=1, serial sasl_handshake(SaslHandshakeRequest) on both, [];
     18 ApiVersions 0..=5, serial api_versions(ApiVersionsRequest) on both, [];
-    19 CreateTopics 2..=7, serial create_topics(CreateTopicsRequest) on both => controller,
+    19 CreateTopics 2..=7 advertised from 0, serial create_topics(CreateTopicsRequest) on both => controller,
         [Create Cluster | Create Topic, DescribeConfigs Topic if "to see the configuration"];
-    20 DeleteTopics 1..=6, serial delete_topics(DeleteTopicsRequest) on both => controller,
+    20 DeleteTopics 1..=6 advertised from 0, serial delete_topics(DeleteTopicsRequest) on both => controller,
         [Delete Cluster | Delete Topic, Describe Topic if "by name, without DELETE on CLUSTER"];
     21 DeleteRecords 0..=2, serial delete_records(DeleteRecordsRequest), [Delete Topic for topics.partitions];
     22 InitProducerId 0..=5, serial init_producer_id(InitProducerIdRequest),
         "transactional" when handlers::init_producer_id::is_transactional => [Write TransactionalId]
         "idempotent" => [IdempotentWrite Cluster | Write Topic];
-    23 OffsetForLeaderEpoch 2..=4, serial offset_for_leader_epoch(OffsetForLeaderEpochRequest),
+    23 OffsetForLeaderEpoch 2..=4 advertised from 0, serial offset_for_leader_epoch(OffsetForLeaderEpochRequest),
         [ClusterAction Cluster | Describe Topic for topics.partitions];
     24 AddPartitionsToTxn 0..=5, serial add_partitions_to_txn(AddPartitionsToTxnRequest),
         "broker" when handlers::add_partitions_to_txn::is_of_broker => [ClusterAction Cluster]
@@ -258,26 +262,26 @@ apis! {
         [Alter Cluster | ClusterAction Cluster for markers];
     28 TxnOffsetCommit 0..=6, serial txn_offset_commit(TxnOffsetCommitRequest),
         [Write TransactionalId, Read Group, Read Topic for topics];
-    29 DescribeAcls 1..=3, serial describe_acls(DescribeAclsRequest) on both, [Describe Cluster];
-    30 CreateAcls 1..=3, serial create_acls(CreateAclsRequest) on both => controller, [Alter Cluster];
-    31 DeleteAcls 1..=3, serial delete_acls(DeleteAclsRequest) on both => controller, [Alter Cluster];
-    32 DescribeConfigs 1..=4, serial describe_configs(DescribeConfigsRequest) on both,
+    29 DescribeAcls 1..=3 advertised from 0, serial describe_acls(DescribeAclsRequest) on both, [Describe Cluster];
+    30 CreateAcls 1..=3 advertised from 0, serial create_acls(CreateAclsRequest) on both => controller, [Alter Cluster];
+    31 DeleteAcls 1..=3 advertised from 0, serial delete_acls(DeleteAclsRequest) on both => controller, [Alter Cluster];
+    32 DescribeConfigs 1..=4 advertised from 0, serial describe_configs(DescribeConfigsRequest) on both,
         [DescribeConfigs Topic | DescribeConfigs Group | DescribeConfigs Cluster for resources];
     33 AlterConfigs 0..=2, serial alter_configs(AlterConfigsRequest) on both => controller,
         [AlterConfigs Topic | AlterConfigs Group | AlterConfigs Cluster for resources,
          ClusterAction Cluster if "log levels of a controller"];
-    34 AlterReplicaLogDirs 1..=2, serial alter_replica_log_dirs(AlterReplicaLogDirsRequest), [Alter Cluster];
-    35 DescribeLogDirs 1..=5, serial describe_log_dirs(DescribeLogDirsRequest), [Describe Cluster];
+    34 AlterReplicaLogDirs 1..=2 advertised from 0, serial alter_replica_log_dirs(AlterReplicaLogDirsRequest), [Alter Cluster];
+    35 DescribeLogDirs 1..=5 advertised from 0, serial describe_log_dirs(DescribeLogDirsRequest), [Describe Cluster];
     36 SaslAuthenticate 0..=2, serial sasl_authenticate(SaslAuthenticateRequest) on both, [];
     37 CreatePartitions 0..=3, serial create_partitions(CreatePartitionsRequest) on both => controller,
         [Alter Topic for topics];
-    38 CreateDelegationToken 1..=3, serial create_delegation_token(CreateDelegationTokenRequest) on both => controller,
+    38 CreateDelegationToken 1..=3 advertised from 0, serial create_delegation_token(CreateDelegationTokenRequest) on both => controller,
         [CreateTokens User if "for another owner"];
-    39 RenewDelegationToken 1..=2, serial renew_delegation_token(RenewDelegationTokenRequest) on both => controller,
+    39 RenewDelegationToken 1..=2 advertised from 0, serial renew_delegation_token(RenewDelegationTokenRequest) on both => controller,
         [];
-    40 ExpireDelegationToken 1..=2, serial expire_delegation_token(ExpireDelegationTokenRequest) on both => controller,
+    40 ExpireDelegationToken 1..=2 advertised from 0, serial expire_delegation_token(ExpireDelegationTokenRequest) on both => controller,
         [];
-    41 DescribeDelegationToken 1..=3, serial describe_delegation_token(DescribeDelegationTokenRequest) on both,
+    41 DescribeDelegationToken 1..=3 advertised from 0, serial describe_delegation_token(DescribeDelegationTokenRequest) on both,
         [Describe DelegationToken | DescribeTokens User if "to see that of another user"];
     42 DeleteGroups 0..=3, serial delete_groups(DeleteGroupsRequest), [Delete Group for groups_names];
     43 ElectLeaders 0..=2, serial elect_leaders(ElectLeadersRequest) on both => controller, [Alter Cluster];

@@ -8,6 +8,7 @@ use uuid::Uuid;
 use super::connection::Connection;
 use super::request::{Request, decode};
 use crate::node::BrokerHandles;
+use klamm_protocol::guard;
 use klamm_protocol::messages::Request as _;
 use klamm_registry::TOPIC;
 use klamm_registry_server::CLIENT_ID;
@@ -31,6 +32,7 @@ pub(super) fn is_of_registry(broker: &BrokerHandles, connection: &Connection, re
 }
 
 fn body<R: klamm_protocol::messages::Request>(request: &Request) -> Option<R> {
+    guard::check(R::KEY, request.header.api_version, &request.body).ok()?;
     decode(&request.header, request.body()).ok()
 }
 

@@ -23,6 +23,8 @@ pub(super) type Serve = fn(Request, Context) -> Result<Running, Disconnect>;
 pub(crate) struct Request {
     pub(crate) header: RequestHeader,
     pub(crate) api: &'static ApiEntry,
+    /// Version that the client sent. The header and the body of a translated request have a later one.
+    pub(crate) sent_version: i16,
     /// Size of header and body.
     pub(crate) frame_bytes: usize,
     pub(super) body: Bytes,
@@ -38,7 +40,7 @@ impl Request {
         if !api.serves(version) {
             return Err(Disconnect::Malformed(format!("unsupported api key {key} version {version}")));
         }
-        Ok(Self { header, api, frame_bytes: body.len(), body })
+        Ok(Self { header, api, sent_version: version, frame_bytes: body.len(), body })
     }
 
     /// Creates the context of this request from a client, without quotas.

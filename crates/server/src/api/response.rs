@@ -9,6 +9,7 @@ use crate::node::fetch_bounds::UnsentBytes;
 use klamm_base::metrics::Fetcher;
 use klamm_protocol::header::{RequestHeader, encode_response_header, response_header_size};
 use klamm_protocol::messages::Response;
+use klamm_protocol::removed::Translation;
 
 const FETCH: i16 = 1;
 const API_VERSIONS: i16 = 18;
@@ -65,6 +66,25 @@ impl Encoded {
             fetcher: None,
             muted_ms: 0,
         }
+    }
+
+    /// Converts the response to the version that the client sent, if that is a removed one. The throttle time has to be
+    /// written before.
+    ///
+    /// # Errors
+    /// That version cannot represent the response.
+    #[cold]
+    pub(crate) fn translated(self, key: i16, sent_version: i16) -> Result<Self, Disconnect> {
+        let Some(translation) = Translation::of(key, sent_version) else { return Ok(self) };
+        let failed = |reason: String| Disconnect::unencodable(format!("api key {key}: {reason}"));
+        let muted_ms = self.muted_ms;
+        let mut frame = self.into_frame()?;
+        let header = frame.split_to(response_header_size(key, sent_version).min(frame.len()));
+        let body = translation.response(frame).map_err(failed)?;
+        let bytes = header.len() + body.len();
+        let length = i32::try_from(bytes).map_err(|_| failed(format!("{bytes} bytes")))?;
+        let frame = Bytes::from([&length.to_be_bytes()[..], &header, &body].concat());
+        Ok(Self { muted_ms, ..Self::from_pieces(vec![frame]) })
     }
 
     /// Reads nothing more from the client for this time.

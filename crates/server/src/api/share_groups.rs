@@ -23,7 +23,7 @@ pub(super) type Failed = BTreeMap<(Uuid, i32), ApiError>;
 
 /// Checks that share groups are enabled.
 pub(super) fn check_enabled(context: &Context) -> Result<(), ApiError> {
-    if context.broker.metadata.image().feature(SHARE_VERSION) >= 1 {
+    if context.feature(SHARE_VERSION) >= 1 {
         Ok(())
     } else {
         Err(context.reject(ErrorCode::UnsupportedVersion).into())

@@ -30,6 +30,7 @@ use klamm_base::metrics::Metrics;
 use klamm_client::{Address, ControllerChannel, PeerOptions};
 use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
+use klamm_config::kafka_version::Release;
 use klamm_log::{LogManager, LogSettings};
 use klamm_metadata::image::Endpoint;
 use klamm_metadata::{Metadata, MetadataOptions, ReplicaListener};
@@ -142,6 +143,7 @@ async fn open_in_order(
         metrics: Metrics::new(),
         activity: Activity::new(clock.now_ms()),
         backups,
+        release: Release::of(config),
         faults,
         levels,
         telemetry: Arc::new(Telemetry::new(usize::try_from(config.telemetry_max_bytes).unwrap_or(0))),

@@ -100,7 +100,7 @@ fn finish(connection: &Connection, broker: &BrokerHandles, ended: Result<End, Fa
             reason
         }
         Err(Failure::TooLarge(bytes, bytes_max)) => {
-            connection.note_closed(broker, &too_large(bytes, bytes_max));
+            connection.note_explained(broker, &too_large(bytes, bytes_max));
             FrameError::Length(bytes, bytes_max).to_string()
         }
         Err(Failure::Unanswered(reason)) => reason.to_string(),
@@ -172,6 +172,7 @@ struct InFlight {
     running: Running,
     api: &'static ApiEntry,
     version: i16,
+    sent_version: i16,
     frame_bytes: usize,
     received: Instant,
     started: Instant,
@@ -201,7 +202,7 @@ impl InFlight {
             remote: self.started.elapsed().saturating_sub(self.local),
             ..RequestTimes::default()
         };
-        MeasuredRequest { api: self.api, version: self.version, times, fetcher: None }
+        MeasuredRequest { api: self.api, version: self.sent_version, times, fetcher: None }
     }
 }
 
@@ -285,7 +286,7 @@ impl Session {
             let may_read = self.may_read();
             tokio::select! {
                 biased;
-                outcome = first_outcome(&mut self.in_flight) => self.answered(outcome?),
+                outcome = first_outcome(&mut self.in_flight) => self.answered(outcome?)?,
                 memory = taken(&mut self.taking) => {
                     self.taking = None;
                     self.memory = Some(memory);
@@ -445,6 +446,7 @@ impl Session {
         let metered = Metered::start(&self.broker, &self.connection, &request);
         let context = Context { metered: metered.clone(), ..request.context(&self.broker, &self.connection) };
         let (api, version, frame_bytes) = (request.api, request.header.api_version, request.frame_bytes);
+        let sent_version = request.sent_version;
         self.connection.note_request(&self.broker, &request);
         if api.pipelined {
             self.gathering.get_or_insert_with(|| self.broker.logs.group_commit());
@@ -461,6 +463,7 @@ impl Session {
             running,
             api,
             version,
+            sent_version,
             frame_bytes,
             received,
             started,
@@ -471,9 +474,9 @@ impl Session {
         Ok(())
     }
 
-    fn answered(&mut self, mut response: Option<Encoded>) {
+    fn answered(&mut self, mut response: Option<Encoded>) -> Result<(), Disconnect> {
         self.connection.touch(self.broker.clock.monotonic_ms());
-        let Some(answered) = self.in_flight.pop_front() else { return };
+        let Some(answered) = self.in_flight.pop_front() else { return Ok(()) };
         self.connection.count_request(answered.frame_bytes, response.as_ref().map_or(0, Encoded::bytes));
         if let Some(metered) = &answered.metered {
             let api = (answered.api, answered.version);
@@ -482,12 +485,16 @@ impl Session {
             self.mute(throttle_ms);
         }
         match response {
-            Some(response) => {
+            Some(mut response) => {
+                if answered.sent_version != answered.version {
+                    response = response.translated(answered.api.key, answered.sent_version)?;
+                }
                 self.mute(response.muted_ms());
                 self.outbox.push(response, answered.measured());
             }
             None => answered.measured().observe(&self.broker.metrics),
         }
+        Ok(())
     }
 
     /// Throttles the client: nothing is read from it for this time.

@@ -1,6 +1,7 @@
 //! A node's recent activity, for the console: the state behind [`klamm_activity::Report`].
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -27,6 +28,8 @@ pub struct Activity {
     pub(crate) started_ms: TimestampMs,
     pub refusals: Mutex<Refusals>,
     pub addresses: Mutex<Addresses>,
+    /// Hosts and ids of the clients that were logged for a request version which Kafka 4 removed.
+    pub(crate) outdated: Mutex<BTreeSet<(IpAddr, String)>>,
     /// Stays empty unless the node samples.
     pub history: Mutex<History>,
     pub(super) lags: GroupLags,
@@ -54,6 +57,7 @@ impl Activity {
             started_ms,
             refusals: Mutex::default(),
             addresses: Mutex::default(),
+            outdated: Mutex::default(),
             history: Mutex::default(),
             lags: GroupLags::default(),
             progress: OnceLock::new(),

@@ -24,6 +24,8 @@ pub(crate) enum FailureKind {
     ConnectionLimit,
     /// Topic that could not be created on first use.
     TopicCreation,
+    /// Request in a version that Kafka 4 removed.
+    Outdated,
 }
 
 /// Time of the last line, and the number of failures since then.

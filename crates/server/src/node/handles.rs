@@ -30,6 +30,7 @@ use klamm_base::metrics::Metrics;
 use klamm_base::types::NodeId;
 use klamm_client::ControllerChannel;
 use klamm_client::security::PeerSecurity;
+use klamm_config::kafka_version::Release;
 use klamm_coordinator::group::coordinator::GroupCoordinator;
 use klamm_coordinator::share_state::coordinator::ShareCoordinator;
 use klamm_coordinator::transaction::coordinator::TransactionCoordinator;
@@ -101,6 +102,8 @@ pub struct BrokerHandles {
     pub(crate) is_withdrawn: watch::Sender<bool>,
     /// Checkpoints of running backups.
     pub(crate) backups: Box<dyn BackupService>,
+    /// Release of Apache Kafka to which `--kafka-version` limits clients.
+    pub release: Option<&'static Release>,
     /// Rules of a test about requests; `None` outside of the lab.
     pub faults: Option<Arc<Faults>>,
     /// Set once the broker has loaded the metadata up to its own registration. Clients are not served before: they would

@@ -30,6 +30,8 @@ pub(in crate::api) struct Observed {
     /// Set once the client is expected at the advertised address.
     pub(super) expected: OnceLock<Box<Visitor>>,
     pub(super) has_arrived: AtomicBool,
+    /// Set by the first request in a version that Kafka 4 removed.
+    pub(super) is_outdated: AtomicBool,
 }
 
 impl Connection {
@@ -90,11 +92,11 @@ impl Connection {
         let mechanisms: Vec<_> = security.mechanisms.iter().map(|mechanism| mechanism.name()).collect();
         let (name, protocol) = (&self.listener.name, security.protocol.name());
         let listener = connection::Listener { name, protocol, mechanisms: &mechanisms.join(", ") };
-        self.note_closed(broker, &connection::closed(listener, stage, reason));
+        self.note_explained(broker, &connection::closed(listener, stage, reason));
     }
 
-    /// Same as [`Self::note_failure`] with a complete explanation.
-    pub(crate) fn note_closed(&self, broker: &BrokerHandles, explanation: &Explanation) {
+    /// Keeps an explanation about the whole connection for the console.
+    pub(crate) fn note_explained(&self, broker: &BrokerHandles, explanation: &Explanation) {
         if self.is_in_process() {
             return;
         }

@@ -25,6 +25,7 @@ use entities::{Fails, Faulty, Names, codes, refuse};
 use futures_util::FutureExt as _;
 use klamm_base::error::{ErrorCode, name};
 use klamm_protocol::batch::batch_length;
+use klamm_protocol::guard;
 use klamm_protocol::header::{RequestHeader, decode_response_header};
 use klamm_protocol::messages::{Body as _, FetchResponse, ProduceRequest};
 use klamm_share_partition::sessions::ShareSessions;
@@ -56,7 +57,9 @@ pub(super) fn start(
     faults: Arc<Faults>,
     serve: Serve,
 ) -> Result<Running, Disconnect> {
-    if !is_of_client(&context) {
+    // Rules decode the body, which is safe only after the guard. An invalid request is refused as without rules.
+    let is_invalid = || guard::check(request.api.key, request.header.api_version, &request.body).is_err();
+    if !is_of_client(&context) || is_invalid() {
         return serve(request, context);
     }
     let is_pipelined = request.api.pipelined;
@@ -84,7 +87,7 @@ async fn run(
         faults.enter_as(request.api.name).await.map_err(|_| Disconnect::Injected)?
     };
     let began = Instant::now();
-    let (api, header) = (request.api, request.header.clone());
+    let (api, header, version) = (request.api, request.header.clone(), request.sent_version);
     let broker = Arc::clone(&context.broker);
     let image = broker.metadata.image();
     let names = Names(&image);
@@ -142,7 +145,7 @@ async fn run(
             took_us: u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX),
             client: header.client_id.clone().unwrap_or_default(),
             api: api.name,
-            version: header.api_version,
+            version,
             about: about(&targets),
             errors: did.map(|rule| format!("rule: {rule}")).into_iter().chain(errors).collect(),
         });

@@ -5,6 +5,7 @@
 //!   API, so that the client can retry.
 //! - Since version 5 a client says which node it means, and hears REBOOTSTRAP_REQUIRED from another one (KIP-1242).
 //! - A tagged field of klamm's own requests an [`impersonation`].
+//! - With `--kafka-version`, clients see only what that [release](crate::api::release) has.
 //! - The response header has version 0 in all versions.
 //! - Version 3 omits supported features with a minimum level of 0, which its clients would reject (KAFKA-17011).
 
@@ -13,10 +14,12 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::api::api_entry::ApiEntry;
 use crate::api::context::{Context, Disconnect};
+use crate::api::release::offered;
 use crate::api::response::{Encoded, Running};
 use crate::api::{advertised, impersonation};
 use klamm_base::error::ErrorCode;
 use klamm_client::impersonation::TAG;
+use klamm_config::kafka_version::Release;
 use klamm_config::listener::ListenerKind;
 use klamm_protocol::header::RequestHeader;
 use klamm_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
@@ -53,12 +56,14 @@ pub(in crate::api) async fn handle(
     }
     let listener = context.connection.listener.kind;
     let served = advertised().iter().filter(|api| listener.serves(api.listeners));
-    let mut response = ApiVersionsResponse::default().with_api_keys(served.map(api_version).collect());
+    let release = context.release_for(&request.client_software_name);
+    let apis = served.filter_map(|api| api_version(api, release));
+    let mut response = ApiVersionsResponse::default().with_api_keys(apis.collect());
     match impersonation::begin(context, &request) {
         Ok(echo) => response.unknown_tagged_fields.extend(echo.map(|field| (TAG.into(), field))),
         Err(code) => return Ok(ApiVersionsResponse::default().with_error_code(code.code())),
     }
-    Ok(if version >= FEATURES_FROM { with_features(context, response, version) } else { response })
+    Ok(if version >= FEATURES_FROM { with_features(context, release, response, version) } else { response })
 }
 
 /// True if the client means another broker. A controller does not check it.
@@ -70,20 +75,28 @@ fn is_misrouted(context: &Context, request: &ApiVersionsRequest) -> bool {
 }
 
 /// Adds the supported features of this broker and the finalized ones of the cluster.
-fn with_features(context: &Context, response: ApiVersionsResponse, version: i16) -> ApiVersionsResponse {
+fn with_features(
+    context: &Context,
+    release: Option<&Release>,
+    response: ApiVersionsResponse,
+    version: i16,
+) -> ApiVersionsResponse {
     let image = context.broker.metadata.image();
-    let supported = context.broker.metadata.supported_features();
-    let shown = supported.iter().filter(|feature| feature.min > 0 || version >= FEATURES_FROM_ZERO_FROM);
-    let supported = shown.map(|feature| {
-        SupportedFeatureKey::default()
-            .with_name(StrBytes::from_string(feature.name.to_string()))
-            .with_min_version(feature.min)
-            .with_max_version(feature.max)
+    let supported = context.broker.metadata.supported_features().iter().filter_map(|feature| {
+        let (min, max) = match release {
+            Some(release) => release.features.get(&*feature.name)?.clone().into_inner(),
+            None => (feature.min, feature.max),
+        };
+        let key = SupportedFeatureKey::default().with_name(StrBytes::from_string(feature.name.to_string()));
+        (min > 0 || version >= FEATURES_FROM_ZERO_FROM)
+            .then(|| key.with_min_version(min).with_max_version(max))
     });
     // The quorum has the level of kraft.version, not the feature records.
     let level = context.broker.metadata.quorum().kraft_version();
-    let kraft_version = (level > 0).then_some((KRAFT_VERSION, level));
-    let finalized = image.features().chain(kraft_version).map(|(name, level)| {
+    let levels = image.features().chain([(KRAFT_VERSION, level)]);
+    let levels =
+        levels.map(|(name, level)| (name, release.map_or(level, |release| release.limit(name, level))));
+    let finalized = levels.filter(|(_, level)| *level > 0).map(|(name, level)| {
         FinalizedFeatureKey::default()
             .with_name(StrBytes::from_string(name.to_string()))
             .with_min_version_level(level)
@@ -96,18 +109,22 @@ fn with_features(context: &Context, response: ApiVersionsResponse, version: i16)
 }
 
 /// Responds to a request in an unknown version.
-pub(in crate::api) fn refuse(header: &RequestHeader) -> Result<Running, Disconnect> {
+pub(in crate::api) fn refuse(
+    header: &RequestHeader,
+    release: Option<&Release>,
+) -> Result<Running, Disconnect> {
     let this_api = advertised().iter().filter(|api| api.key == KEY);
     let response = ApiVersionsResponse::default()
         .with_error_code(ErrorCode::UnsupportedVersion.code())
-        .with_api_keys(this_api.map(api_version).collect());
+        .with_api_keys(this_api.filter_map(|api| api_version(api, release)).collect());
     let header = RequestHeader { api_version: 0, ..header.clone() };
     let encoded = Encoded::response(&header, &response)?;
     Ok(Box::pin(std::future::ready(Ok(Some(encoded)))))
 }
 
-fn api_version(api: &ApiEntry) -> ApiVersion {
-    ApiVersion::default().with_api_key(api.key).with_min_version(api.min).with_max_version(api.max)
+fn api_version(api: &ApiEntry, release: Option<&Release>) -> Option<ApiVersion> {
+    let (min, max) = offered(api, release)?.into_inner();
+    Some(ApiVersion::default().with_api_key(api.key).with_min_version(min).with_max_version(max))
 }
 
 /// Checks a software name: letters, digits, dots and dashes, with a letter or digit at both ends (KIP-511).

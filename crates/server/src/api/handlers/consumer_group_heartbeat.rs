@@ -66,7 +66,7 @@ pub(in crate::api) fn check_enabled(context: &Context) -> Result<(), ApiError> {
     let config = context.broker.metadata.broker_config();
     let configured =
         config.group_coordinator_rebalance_protocols.iter().any(|name| name == CONSUMER_PROTOCOL);
-    if configured && context.broker.metadata.image().feature(GROUP_VERSION) >= 1 {
+    if configured && context.feature(GROUP_VERSION) >= 1 {
         Ok(())
     } else {
         Err(context.reject(ErrorCode::UnsupportedVersion).into())

@@ -59,7 +59,7 @@ async fn answer(context: Context, envelope: EnvelopeRequest) -> Result<Bytes, Er
     let connection = Connection::new(listener, local, SocketAddr::new(address, 0));
     connection.identify(login);
     let (broker, connection) = (context.broker, Arc::new(connection));
-    let (api, version) = (request.api, request.header.api_version);
+    let (api, version, sent_version) = (request.api, request.header.api_version, request.sent_version);
     let metered = Metered::start(&broker, &connection, &request);
     let inner =
         Context { metered: metered.clone(), forwarded: true, ..request.context(&broker, &connection) };
@@ -79,7 +79,10 @@ async fn answer(context: Context, envelope: EnvelopeRequest) -> Result<Bytes, Er
         return Err(ErrorCode::NotController);
     }
     match answered {
-        Ok(Some(response)) => response.into_frame().map_err(|_| ErrorCode::UnknownServerError),
+        Ok(Some(response)) => response
+            .translated(api.key, sent_version)
+            .and_then(Encoded::into_frame)
+            .map_err(|_| ErrorCode::UnknownServerError),
         Ok(None) | Err(_) => Err(ErrorCode::UnknownServerError),
     }
 }

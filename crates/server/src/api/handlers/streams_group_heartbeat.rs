@@ -84,7 +84,7 @@ fn denied_creations<'a>(context: &Context, topics: &'a [InternalTopic]) -> Vec<&
 pub(in crate::api) fn check_enabled(context: &Context) -> Result<(), ApiError> {
     let config = context.broker.metadata.broker_config();
     let configured = config.group_coordinator_rebalance_protocols.iter().any(|name| name == STREAMS_PROTOCOL);
-    if configured && context.broker.metadata.image().feature(STREAMS_VERSION) >= 1 {
+    if configured && context.feature(STREAMS_VERSION) >= 1 {
         Ok(())
     } else {
         Err(context.reject(ErrorCode::UnsupportedVersion).into())

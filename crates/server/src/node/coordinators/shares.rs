@@ -15,6 +15,7 @@ use crate::node::cluster::peers::Peers;
 use klamm_base::types::{NodeId, SHARE_GROUP_STATE_TOPIC};
 use klamm_client::Peer;
 use klamm_config::group::duration_ms;
+use klamm_config::kafka_version::Release;
 use klamm_config::{BrokerConfig, GroupConfig};
 use klamm_coordinator::share_state::coordinator::{ShareCoordinator, Topics};
 use klamm_coordinator::share_state::settings::ShareCoordinatorSettings;
@@ -131,7 +132,7 @@ impl ShareGroupConfigs for GroupConfigs {
         if let Some((known, settings)) = self.resolved.lock().get(group_id)
             && Arc::ptr_eq(known, values)
         {
-            return supported(&image, *settings);
+            return supported(&image, &self.config, *settings);
         }
         let settings = resolve(values, &self.config).unwrap_or(self.unset);
         let mut resolved = self.resolved.lock();
@@ -140,14 +141,16 @@ impl ShareGroupConfigs for GroupConfigs {
             resolved.retain(|id, _| image.config(&ConfigResource::group(&**id)).is_some());
         }
         resolved.insert(group_id.into(), (Arc::clone(values), settings));
-        supported(&image, settings)
+        supported(&image, &self.config, settings)
     }
 }
 
-/// Turns off dead-letter queues before the cluster has `share.version` 2.
-fn supported(image: &Image, mut settings: ShareGroupSettings) -> ShareGroupSettings {
+/// Turns off dead-letter queues before the cluster has `share.version` 2, and if the release of `--kafka-version` lacks it.
+fn supported(image: &Image, config: &BrokerConfig, mut settings: ShareGroupSettings) -> ShareGroupSettings {
     let limits = &mut settings.limits;
-    limits.has_dead_letters = limits.has_dead_letters && image.feature(SHARE_VERSION) >= 2;
+    limits.has_dead_letters = limits.has_dead_letters
+        && image.feature(SHARE_VERSION) >= 2
+        && Release::of(config).is_none_or(|release| release.limit(SHARE_VERSION, 2) == 2);
     settings
 }
 
