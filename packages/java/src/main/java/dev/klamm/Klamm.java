@@ -82,7 +82,7 @@ public final class Klamm implements AutoCloseable {
      */
     public static void seed(String bootstrapServers, Path file, Instant now) {
         Process seeding = run(List.of(
-            Program.path().toString(), "seed", file.toString(), "--bootstrap-server", bootstrapServers, "--now", now.toString()));
+            Program.path().toString(), "seed", file.toString(), "--bootstrap-server", bootstrapServers, "--now", now.toString()), "");
         try (InputStream errors = seeding.getErrorStream()) {
             String reason = new String(errors.readAllBytes(), StandardCharsets.UTF_8);
             if (seeding.onExit().join().exitValue() != 0) {
@@ -140,8 +140,12 @@ public final class Klamm implements AutoCloseable {
         terminate(process);
     }
 
-    private static Process run(List<String> command) {
+    private static Process run(List<String> command, String javaOptions) {
         ProcessBuilder builder = new ProcessBuilder(command);
+        if (!javaOptions.isEmpty()) {
+            // Of the variables with system properties, this one takes precedence.
+            builder.environment().merge("_JAVA_OPTIONS", javaOptions, String::concat);
+        }
         // The broker then ignores the KAFKA_* variables of the application under test.
         builder.environment().merge("KLAMM_SHARED_ENVIRONMENT", "1", (given, on) -> given.isEmpty() ? on : given);
         builder.environment().merge("KLAMM_SCHEMA_REGISTRY", "on-demand", (given, usual) -> given.isEmpty() ? usual : given);
@@ -170,6 +174,7 @@ public final class Klamm implements AutoCloseable {
     /** Settings of a broker. */
     public static final class Builder {
         private final List<String> arguments = new ArrayList<>();
+        private final StringBuilder javaOptions = new StringBuilder();
         private Path dataDirectory;
         private int port;
         private boolean isKept;
@@ -195,6 +200,13 @@ public final class Klamm implements AutoCloseable {
         /** Sets several keys of the broker's configuration. */
         public Builder config(Map<String, ?> values) {
             values.forEach(this::config);
+            return this;
+        }
+
+        /** Sets a system property that Kafka would read from its JVM, such as {@code java.security.auth.login.config}. */
+        public Builder systemProperty(String name, String value) {
+            // The variable has no escapes, so a single quote goes between double ones.
+            javaOptions.append(" '-D").append((name + "=" + value).replace("'", "'\"'\"'")).append('\'');
             return this;
         }
 
@@ -247,7 +259,7 @@ public final class Klamm implements AutoCloseable {
             }
             command.addAll(dataDirectory == null ? List.of("--ephemeral") : List.of("--data-dir", dataDirectory.toString()));
             command.addAll(arguments);
-            Process process = run(command);
+            Process process = run(command, javaOptions.toString());
             LastLines log = new LastLines();
             CompletableFuture<Matcher> ready = new CompletableFuture<>();
             Lines.read(process.getErrorStream(), log::add).thenRun(() ->

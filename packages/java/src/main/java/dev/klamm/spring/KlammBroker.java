@@ -169,6 +169,7 @@ public class KlammBroker implements EmbeddedKafkaBroker {
         }
         ListenerDefaults.apply(own, port(index));
         Klamm.Builder builder = Klamm.with().config(own).port(port(index));
+        SecurityProperties.of(ListenerDefaults.protocols(own)).forEach(builder::systemProperty);
         return index == 0 ? builder : builder.join(brokers.get(0));
     }
 

@@ -5,6 +5,7 @@ import java.util.Comparator;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Set;
 import java.util.stream.Collectors;
 
 /**
@@ -33,6 +34,15 @@ final class ListenerDefaults {
         if (listeners.stream().anyMatch(listener -> listener.startsWith("CONTROLLER:"))) {
             config.putIfAbsent("controller.listener.names", "CONTROLLER");
         }
+    }
+
+    /** Returns the security protocols of the listeners, after {@link #apply}. */
+    static Set<String> protocols(Map<String, Object> config) {
+        Set<String> names = ((List<?>) config.get("listeners")).stream()
+            .map(listener -> listener.toString().split(":")[0].toUpperCase(Locale.ROOT)).collect(Collectors.toSet());
+        String map = config.get("listener.security.protocol.map").toString().toUpperCase(Locale.ROOT).replaceAll("[\\s\\[\\]]", "");
+        return Arrays.stream(map.split(",")).map(pair -> pair.split(":")).filter(pair -> pair.length == 2 && names.contains(pair[0]))
+            .map(pair -> pair[1]).collect(Collectors.toSet());
     }
 
     private static int rank(String listener) {

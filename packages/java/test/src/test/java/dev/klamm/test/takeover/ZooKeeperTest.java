@@ -7,10 +7,14 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.net.ConnectException;
 import java.net.Socket;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.Map;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringSerializer;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.kafka.test.EmbeddedKafkaZKBroker;
@@ -21,6 +25,29 @@ class ZooKeeperTest {
     private static long append(String servers) throws Exception {
         try (var producer = new KafkaProducer<>(Map.of("bootstrap.servers", servers), new StringSerializer(), new StringSerializer())) {
             return producer.send(new ProducerRecord<>("orders", "apples")).get().offset();
+        }
+    }
+
+    @Test
+    void theJaasFileOfTheJvmAndTheAuthorizerOfKafka3Apply(@TempDir Path directory) throws Exception {
+        String login = "org.apache.kafka.common.security.plain.PlainLoginModule required username=ann password=\"it's secret\"";
+        Path file = Files.writeString(directory.resolve("my jaas.conf"), "KafkaServer { " + login + " user_ann=\"${ann.password}\"; };");
+        var properties = Map.of("java.security.auth.login.config", file.toUri().toString(), "ann.password", "it's secret");
+        var broker = new EmbeddedKafkaZKBroker(1).brokerProperties(Map.of("listeners", "SASL_PLAINTEXT://localhost:0",
+            "sasl.enabled.mechanisms", "PLAIN", "security.inter.broker.protocol", "SASL_PLAINTEXT",
+            "sasl.mechanism.inter.broker.protocol", "PLAIN",
+            "authorizer.class.name", "kafka.security.authorizer.AclAuthorizer", "super.users", "User:ann"));
+        properties.forEach(System::setProperty);
+        try {
+            broker.afterPropertiesSet();
+            Map<String, Object> client = Map.of("bootstrap.servers", broker.getBrokersAsString(), "security.protocol", "SASL_PLAINTEXT",
+                "sasl.mechanism", "PLAIN", "sasl.jaas.config", login + ";");
+            try (var producer = new KafkaProducer<>(client, new StringSerializer(), new StringSerializer())) {
+                assertEquals(0, producer.send(new ProducerRecord<>("orders", "apples")).get().offset());
+            }
+        } finally {
+            properties.keySet().forEach(System::clearProperty);
+            broker.destroy();
         }
     }
 
