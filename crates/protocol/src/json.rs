@@ -6,8 +6,7 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use super::schema::{FieldSpec, Schema};
-use super::shape::Kind;
-use super::wire::{DecodeError, Field, Form};
+use super::wire::{DecodeError, Form};
 
 /// A value of a [`schema!`](mod@crate::schema) struct.
 pub trait Json {
@@ -33,15 +32,13 @@ pub fn key<T: Schema + Json>(bytes: Bytes, _kind: i16) -> Result<String, DecodeE
 }
 
 /// A member of an object; `None` if the version lacks the field, or it is tagged and has its default.
-pub fn member<T: Json + Field + PartialEq>(
+pub fn member<T: Json + PartialEq>(
     name: &str,
     (value, default): (&T, &T),
     spec: FieldSpec,
     form: Form,
 ) -> Option<String> {
-    // Kafka writes a tagged struct that is null, even if that is its default.
-    let is_null_struct = matches!(T::KIND, Kind::Struct { .. }) && value.is_null();
-    let is_written = spec.in_body(form) || spec.tag(form).is_some() && (value != default || is_null_struct);
+    let is_written = spec.in_body(form) || spec.tag(form).is_some() && value != default;
     is_written.then(|| format!("\"{}\":{}", camel_case(name), value.json(form)))
 }
 

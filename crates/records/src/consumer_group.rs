@@ -30,7 +30,7 @@ schema! {
         subscribed_topic_regex: Option<String>,
         rebalance_timeout_ms: i32 = -1,
         server_assignor: Option<String>,
-        classic_member_metadata: Option<ClassicMemberMetadata> [tag 0] = None,
+        classic_member_metadata: Option<ClassicMemberMetadata> [tag 0],
     }
     pub struct ClassicMemberMetadata {
         session_timeout_ms: i32,
@@ -50,7 +50,7 @@ schema! {
     pub struct CurrentTopic {
         topic_id: Uuid,
         partitions: Vec<i32>,
-        assignment_epochs: Option<Vec<i32>> [tag 0] = None,
+        assignment_epochs: Option<Vec<i32>> [tag 0],
     }
     pub struct ConsumerGroupRegularExpressionValue, versions 0..=0, flexible 0.. {
         topics: Vec<String>,

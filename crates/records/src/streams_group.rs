@@ -23,8 +23,8 @@ schema! {
         value: String,
     }
     pub struct StreamsGroupMemberMetadataValue, versions 0..=0, flexible 0.. {
-        instance_id: Option<String> = None,
-        rack_id: Option<String> = None,
+        instance_id: Option<String>,
+        rack_id: Option<String>,
         client_id: String,
         client_host: String,
         rebalance_timeout_ms: i32 = -1,
@@ -60,7 +60,7 @@ schema! {
     pub struct CurrentTasks {
         subtopology_id: String,
         partitions: Vec<i32>,
-        assignment_epochs: Option<Vec<i32>> [tag 0] = None,
+        assignment_epochs: Option<Vec<i32>> [tag 0],
     }
     pub struct StreamsGroupTopologyValue, versions 0..=0, flexible 0.. {
         epoch: i32,

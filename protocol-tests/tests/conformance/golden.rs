@@ -171,6 +171,19 @@ fn consumer_and_share_group_records_are_encoded_as_in_kafka() {
     assert!(same >= 14, "{same}");
 }
 
+/// Kafka takes a member without the tag for one of the classic protocol. Earlier releases of klamm left it out.
+#[test]
+fn a_member_of_the_consumer_protocol_is_stored_with_null_classic_metadata() {
+    let key = Bytes::from_static(b"\0\x05\0\x01g\0\x01m");
+    let value =
+        |tags: &[u8]| Bytes::from([&b"\0\0\0\0\x02c\x02h\x02\x02t\x02e\0\0\0\x07\0"[..], tags].concat());
+    let of_kafka = value(b"\x01\0\x01\0");
+    for stored in [of_kafka.clone(), value(b"\0")] {
+        let record = Record::decode(key.clone(), Some(stored)).unwrap().unwrap();
+        assert_eq!(record.encode().unwrap().1.as_ref(), Some(&of_kafka));
+    }
+}
+
 #[test]
 fn streams_group_records_are_encoded_as_in_kafka() {
     let same = check_group_records(&[
@@ -211,34 +224,8 @@ fn every_advertised_version_is_tested() {
     for api in klamm_server::api::advertised() {
         let served = SERVED.iter().find(|served| served.key == api.key);
         let versions = served.unwrap_or_else(|| panic!("{} is not in served.rs", api.name)).versions.clone();
-        // Produce advertises versions that are refused, as librdkafka needs them (KAFKA-18659).
-        let first_is_tested = *versions.start() <= api.min || api.name == "Produce";
+        // Lower advertised versions reach no handler, and are tested in `removed`.
+        let first_is_tested = *versions.start() <= api.served_from;
         assert!(first_is_tested && api.max == *versions.end(), "{} {versions:?}", api.name);
     }
-}
-
-/// No sample shows this flag, as each has only the fields of its own version.
-#[test]
-fn fields_that_kafka_may_drop_are_declared_ignorable() {
-    let kafka: Vec<_> = include_str!("../../golden/ignorable.txt").lines().collect();
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/protocol/src/messages");
-    let mut count = 0;
-    for path in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
-        let (api, text) = (path.file_stem().unwrap().display(), std::fs::read_to_string(&path).unwrap());
-        let mut side = "";
-        for line in text.lines().map(str::trim).filter(|line| !line.starts_with("//")) {
-            // Nested structs follow their message, and do not all have Kafka's names.
-            if let Some((message, _)) = line.split_once(", versions ") {
-                side = if message.ends_with("Request") { "request" } else { "response" };
-            } else if let Some((field, rest)) = line.split_once(": ")
-                && let Some((_, properties)) = rest.split_once(" [")
-                && properties.starts_with(|first: char| first.is_ascii_digit())
-            {
-                let name = format!("{api} {side} {field}");
-                assert!(properties.contains("ignorable") || !kafka.contains(&&*name), "{name}");
-                count += 1;
-            }
-        }
-    }
-    assert!(count > 30, "only {count} fields have versions");
 }

@@ -243,7 +243,12 @@ pub fn add_tag<T: Field + PartialEq>(
         && value != default
     {
         let mut bytes = BytesMut::new();
-        value.write(&mut bytes, form)?;
+        // In a tagged field, 0 marks every kind of null, also a struct.
+        if value.is_null() {
+            bytes.put_u8(0);
+        } else {
+            value.write(&mut bytes, form)?;
+        }
         tags.push((tag, bytes.freeze()));
     }
     Ok(())

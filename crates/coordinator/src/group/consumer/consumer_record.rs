@@ -183,7 +183,10 @@ impl Value<ConsumerGroup> for MemberMetadata {
         let value: ConsumerGroupMemberMetadataValue = decode(bytes)?;
         let protocol =
             |protocol: ClassicProtocol| Protocol { name: protocol.name.into(), metadata: protocol.metadata };
-        let classic = value.classic_member_metadata.map(|classic| {
+        // Earlier releases left out the tag instead of writing null. No classic member has the default, which lacks protocols.
+        let classic =
+            value.classic_member_metadata.filter(|classic| *classic != ClassicMemberMetadata::default());
+        let classic = classic.map(|classic| {
             Arc::new(ClassicMetadata {
                 session_timeout_ms: classic.session_timeout_ms,
                 protocols: classic.supported_protocols.into_iter().map(protocol).collect(),
