@@ -32,7 +32,7 @@ scenarios() {
   local name; for name in "$@"; do [ "$name" = "${ARGS[0]}" ] && return 0; done
   die "no scenario ${ARGS[0]}; there are: $*"
 }
-ALL_SCENARIOS="produce-consume idempotent group-rebalance commit-resume offsets-by-time admin large-message unknown-topic broker-restart cluster-reset"
+ALL_SCENARIOS="produce-consume idempotent group-rebalance commit-resume handover offsets-by-time admin large-message unknown-topic broker-restart cluster-reset"
 installed() { [ -f "$CACHE/.complete" ] || die "not installed: run integration/clients/$CLIENT/setup"; }
 ARGS=("$@")
 

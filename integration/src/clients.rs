@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::process::until;
 
 /// Scenarios. Each client runs those that it supports.
-pub const SCENARIOS: [&str; 13] = [
+pub const SCENARIOS: [&str; 14] = [
     "produce-consume",
     "idempotent",
     "group-rebalance",
@@ -18,6 +18,7 @@ pub const SCENARIOS: [&str; 13] = [
     "share-groups",
     "transactions",
     "commit-resume",
+    "handover",
     "offsets-by-time",
     "admin",
     "large-message",
@@ -66,6 +67,13 @@ impl Client {
     pub fn secured(mut self, user: &str, authority: &Path) -> Self {
         self.environment =
             vec![("KLAMM_TEST_USER", user.to_owned()), ("KLAMM_TEST_CA", authority.display().to_string())];
+        self
+    }
+
+    /// Sets an environment variable for the client's programs.
+    #[must_use]
+    pub fn with_variable(mut self, name: &'static str, value: &str) -> Self {
+        self.environment.push((name, value.to_owned()));
         self
     }
 

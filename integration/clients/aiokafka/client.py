@@ -163,6 +163,14 @@ async def group_rebalance():
         await member.close()
 
 
+async def handover():
+    for group in os.environ["KLAMM_TEST_GROUPS"].split():
+        reader = await consumer("handover", group_id=group)
+        await asyncio.wait_for(reader.getone(), 20)
+        await reader.commit()
+        await reader.stop()
+
+
 async def commit_resume():
     await create(1)
     sender = await producer()

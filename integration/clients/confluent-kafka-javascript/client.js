@@ -152,6 +152,19 @@ const scenarios = {
     await Promise.all(members.map(member => member.disconnect()))
   },
 
+  async handover () {
+    await Promise.all(process.env.KLAMM_TEST_GROUPS.split(' ').map(async group => {
+      const reader = consumer(group)
+      let first
+      await reader.connect()
+      await reader.subscribe({ topics: ['handover'] })
+      await reader.run({ eachMessage: async ({ message }) => { first ??= message } })
+      await until(60, `a message in ${group}`, () => first)
+      await reader.commitOffsets([{ topic: 'handover', partition: 0, offset: String(Number(first.offset) + 1), leaderEpoch: first.leaderEpoch }])
+      await reader.disconnect()
+    }))
+  },
+
   async 'commit-resume' () {
     await create(1)
     await sendNumbers(await producer(), numbers(0, 100), 1)

@@ -215,6 +215,15 @@ def consumer_protocol():
     reader.close()
 
 
+def handover():
+    for group in os.environ["KLAMM_TEST_GROUPS"].split():
+        reader = consumer(group_id=group, group_protocol=os.environ.get("KLAMM_TEST_GROUP_PROTOCOL", "classic"))
+        reader.subscribe(["handover"])
+        poll(reader, 1)
+        reader.commit(asynchronous=False)
+        reader.close()
+
+
 def commit_resume():
     create(1)
     Sender().send_numbers(range(100), 1)

@@ -51,7 +51,7 @@ func main() {
 		"transactions":  transactions,
 		"commit-resume": commitResume, "offsets-by-time": offsetsByTime, "admin": administration,
 		"large-message": largeMessage, "unknown-topic": unknownTopic, "broker-restart": brokerRestart,
-		"cluster-reset": clusterReset,
+		"cluster-reset": clusterReset, "handover": handover,
 	}[scenario]()
 }
 
@@ -319,6 +319,14 @@ func consumerProtocol() {
 	same("state for the classic protocol", "Dead", must(admin.DescribeGroups(ctx, topic))[topic].State)
 	for _, m := range members {
 		m.client.Close()
+	}
+}
+
+func handover() {
+	for _, group := range strings.Fields(os.Getenv("KLAMM_TEST_GROUPS")) {
+		consumer := client(kgo.ConsumerGroup(group), kgo.ConsumeTopics("handover"), kgo.DisableAutoCommit())
+		ok(consumer.CommitRecords(ctx, poll(consumer, 1)[0]))
+		consumer.Close()
 	}
 }
 

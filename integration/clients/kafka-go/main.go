@@ -48,7 +48,7 @@ func main() {
 		"produce-consume": produceConsume, "group-rebalance": groupRebalance,
 		"commit-resume": commitResume, "offsets-by-time": offsetsByTime, "admin": administration,
 		"large-message": largeMessage, "unknown-topic": unknownTopic, "broker-restart": brokerRestart,
-		"cluster-reset": clusterReset,
+		"cluster-reset": clusterReset, "handover": handover,
 	}[scenario]()
 }
 
@@ -309,6 +309,14 @@ func groupOffset() int64 {
 	ok(answer.Error)
 	ok(answer.Topics[topic][0].Error)
 	return answer.Topics[topic][0].CommittedOffset
+}
+
+func handover() {
+	for _, group := range strings.Fields(os.Getenv("KLAMM_TEST_GROUPS")) {
+		from := reader(func(c *kafka.ReaderConfig) { c.GroupID, c.Topic = group, "handover" })
+		ok(from.CommitMessages(ctx, fetch(from, 1)...))
+		ok(from.Close())
+	}
 }
 
 func commitResume() {

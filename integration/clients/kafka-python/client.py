@@ -160,6 +160,15 @@ def group_rebalance():
         member.close()
 
 
+def handover():
+    for group in os.environ["KLAMM_TEST_GROUPS"].split():
+        reader = consumer(group_id=group, max_poll_records=1)
+        reader.subscribe(["handover"])
+        poll(reader, 1)
+        reader.commit()
+        reader.close()
+
+
 def commit_resume():
     create(1)
     send_numbers(producer(), range(100), 1)

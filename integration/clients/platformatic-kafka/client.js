@@ -153,6 +153,19 @@ const scenarios = {
     for (const { leave } of members) await leave()
   },
 
+  async handover () {
+    await Promise.all(process.env.KLAMM_TEST_GROUPS.split(' ').map(async group => {
+      const reader = consumer(group)
+      let first
+      const stream = await reader.consume({ topics: ['handover'], mode: 'committed', fallbackMode: 'earliest' })
+      stream.on('data', message => { first ??= message })
+      await until(60, `a message in ${group}`, () => first)
+      await first.commit()
+      await stream.close()
+      await reader.close()
+    }))
+  },
+
   async 'commit-resume' () {
     await create(1)
     await sendNumbers(producer(), numbers(0, 100), 1)

@@ -44,7 +44,7 @@ func main() {
 		"produce-consume": produceConsume, "idempotent": idempotent, "group-rebalance": groupRebalance,
 		"commit-resume": commitResume, "offsets-by-time": offsetsByTime, "admin": administration,
 		"large-message": largeMessage, "unknown-topic": unknownTopic, "broker-restart": brokerRestart,
-		"cluster-reset": clusterReset,
+		"cluster-reset": clusterReset, "handover": handover,
 	}[scenario]()
 }
 
@@ -315,6 +315,27 @@ func groupRebalance() {
 // Offset that the group has committed.
 func committed() int64 {
 	return must(admin.ListConsumerGroupOffsets(topic, map[string][]int32{topic: {0}})).GetBlock(topic, 0).Offset
+}
+
+// Member that commits its first record, and then ends its session.
+type oneRecord struct{}
+
+func (oneRecord) Setup(sarama.ConsumerGroupSession) error { return nil }
+
+func (oneRecord) Cleanup(sarama.ConsumerGroupSession) error { return nil }
+
+func (oneRecord) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
+	session.MarkMessage(<-claim.Messages(), "")
+	session.Commit()
+	return nil
+}
+
+func handover() {
+	for _, group := range strings.Fields(os.Getenv("KLAMM_TEST_GROUPS")) {
+		consumer := must(sarama.NewConsumerGroup([]string{bootstrap}, group, config()))
+		ok(consumer.Consume(context.Background(), []string{"handover"}, oneRecord{}))
+		ok(consumer.Close())
+	}
 }
 
 func commitResume() {

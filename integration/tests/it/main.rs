@@ -2,6 +2,7 @@
 
 mod backup;
 mod balance;
+mod client_handover;
 mod clients;
 mod cluster;
 mod cluster_corruption;

@@ -114,6 +114,7 @@ impl Scenario {
             "produce-consume" => self.produce_consume(),
             "idempotent" => self.idempotent(),
             "group-rebalance" => self.group_rebalance(),
+            "handover" => self.handover(),
             "commit-resume" => self.commit_resume(),
             "offsets-by-time" => self.offsets_by_time(),
             "admin" => self.administration(),
@@ -295,6 +296,16 @@ impl Scenario {
         let group = list.groups().first().ok_or("the group is not described")?;
         same("state", ("Stable", 2), (group.state(), group.members().len()))?;
         members.into_iter().try_for_each(Member::leave)
+    }
+
+    fn handover(&self) -> Played {
+        for group in std::env::var("KLAMM_TEST_GROUPS")?.split(' ') {
+            let reader = self.consumer(&[("group.id", group)])?;
+            reader.subscribe(&["handover"])?;
+            poll(&reader, 1)?;
+            reader.commit_consumer_state(CommitMode::Sync)?;
+        }
+        Ok(())
     }
 
     fn commit_resume(&self) -> Played {

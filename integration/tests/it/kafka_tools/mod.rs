@@ -71,7 +71,7 @@ fn run(bootstrap: &str, line: &str, input: &str) -> Output {
 }
 
 /// The standard output of a command that has to succeed.
-fn printed(bootstrap: &str, line: &str, input: &str) -> String {
+pub(super) fn printed(bootstrap: &str, line: &str, input: &str) -> String {
     let output = run(bootstrap, line, input);
     assert!(output.status.success(), "{line}: {output:?}");
     String::from_utf8(output.stdout).expect("the tools print text")

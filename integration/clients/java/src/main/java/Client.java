@@ -44,6 +44,7 @@ public final class Client {
             case "consumer-protocol" -> consumerProtocol();
             case "share-groups" -> shareGroups();
             case "transactions" -> transactions();
+            case "handover" -> handover();
             case "commit-resume" -> commitResume();
             case "offsets-by-time" -> offsetsByTime();
             case "admin" -> administration();
@@ -204,6 +205,16 @@ public final class Client {
             check(values.contains("committed-20"), "the second producer's record is missing");
         }
         check(admin.listTransactions().all().get().stream().anyMatch(t -> t.transactionalId().equals(topic)), "the transactional id is not in the list");
+    }
+
+    private void handover() {
+        for (String group : System.getenv("KLAMM_TEST_GROUPS").split(" ")) {
+            try (var consumer = consumer(Map.of("group.id", group, "max.poll.records", 1))) {
+                consumer.subscribe(List.of("handover"));
+                poll(consumer, 1);
+                consumer.commitSync();
+            }
+        }
     }
 
     private void commitResume() throws Exception {
