@@ -12,7 +12,7 @@ TARGET_DIR := $(abspath $(or $(CARGO_TARGET_DIR),target))
 ARGS ?=
 # Number of kills in torture-kill.
 KILLS ?= 2000
-# Duration of torture.
+# Duration of torture, lifetime and differential.
 MINUTES ?= 10
 # Scope of `make bench`: QUICK=1, FULL=1, ONLY=names or prefixes of workloads, ROUNDS=3, REPEATS=4, RESUME=1, NO_PEERS=1.
 # BASELINE=FILE compares with that binary of klamm instead of Apache Kafka. DYNAMIC_BIN=FILE is the binary for slow-disk.
@@ -183,6 +183,11 @@ lifetime: setup-core test-build ## Age random clusters under faults and maintena
 	@scripts/setup-test.sh promtool
 	KLAMM_LIFETIME_MINUTES=$(if $(and $(SEED),$(filter file,$(origin MINUTES))),0,$(MINUTES)) KLAMM_SEED=$(SEED) KLAMM_LIFETIME_JOBS=$(or $(JOBS),4) \
 	  KLAMM_LIFETIME_STEPS=$(STEPS) KLAMM_LIFETIME_FAULTS=$(FAULTS) KLAMM_LIFETIME_SHORTEN=$(SHORTEN) $(LONG_RUNNER) 'it::lifetime::random*'
+
+.PHONY: differential
+differential: $(if $(KLAMM_BIN),,test-build) ## Compare the answers to random requests with Apache Kafka's for MINUTES=10. KAFKA_VERSION=3.9; SEED=7 replays one sequence
+	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/differential/run -minutes $(MINUTES) $(if $(KAFKA_VERSION),-kafka-version $(KAFKA_VERSION)) \
+	  $(if $(SEED),-seed $(SEED) $(if $(filter file,$(origin MINUTES)),-seeds 1)) $(ARGS)
 
 .PHONY: torture
 torture: setup-core test-build ## Inject faults into a cluster under load for MINUTES=10 and check every acknowledged record. KLAMM_SEED=7 repeats the faults of a run
@@ -383,7 +388,7 @@ test-aarch64: $(if $(PEER),,build) ## Cross-build the packages for ARM and run t
 
 .PHONY: test-release
 test-release: $(if $(KLAMM_BIN),,test-build) ## Test the GitHub action, and the publishing steps of a release against stand-ins
-	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/release/run test_action.py test_release.py
+	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/release/run test_action.py test_release.py test_wheel.py
 
 .PHONY: rehearse-release
 rehearse-release: $(if $(KLAMM_BIN),,test-build) ## Publish a release to registries on loopback, install it by name and run it; needs root. ARGS="…" are pytest's arguments

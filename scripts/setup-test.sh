@@ -77,7 +77,9 @@ ecosystem() {
   # Apache Kafka with its console tools, and the release before, for clusters that are being upgraded.
   set_up integration/peer/fetch
   KAFKA_VERSION=4.3.1 set_up integration/peer/fetch
-  for setup in integration/{frameworks,clients}/*/setup integration/{console,manual,lab,helpers,release}/setup; do set_up "$setup"; done
+  # The last release with the request versions that Kafka 4 removed.
+  KAFKA_VERSION=3.9.1 set_up integration/peer/fetch
+  for setup in integration/{frameworks,clients}/*/setup integration/{console,differential,manual,lab,helpers,release}/setup; do set_up "$setup"; done
 }
 
 [ "$#" != 0 ] || set -- system core ecosystem

@@ -1,0 +1,104 @@
+// The differences from the newest Apache Kafka that the manual describes.
+
+package main
+
+import "strings"
+
+// Rows that several rules share.
+const (
+	twoErrors      = "a request with two errors"
+	refusalFields  = "the other fields of a refusal"
+	deletedOffsets = "offsets after DeleteRecords"
+	configValues   = "values in descriptions of topics and groups"
+	combinedNode   = "a single node without a controller listener"
+	abortable      = "a write outside the producer's transaction"
+	restartEpochs  = "leader epochs after a restart"
+)
+
+var hasSmallPages = requestHas("ResponsePartitionLimit:")
+
+var accepted = []rule{
+	// Logs.
+	{row: restartEpochs, field: `.*\.(Leader|Coordinator)Epoch`, kafka: `[^-]*`, klamm: `[^-]*`, when: func(m *mismatch) bool {
+		return m.world.hasRestarted && !strings.HasPrefix(m.field, "OffsetFetch")
+	}},
+	{row: "a retry of a batch before the producer's last five", field: `Produce.*ErrorCode`,
+		kafka: "OUT_OF_ORDER_SEQUENCE_NUMBER", klamm: "DUPLICATE_SEQUENCE_NUMBER", when: func(m *mismatch) bool { return m.exchange.isRetry }},
+	{row: "a retry after a clean restart", field: `Produce.*ErrorCode`, kafka: "OUT_OF_ORDER_SEQUENCE_NUMBER", klamm: noError,
+		when: func(m *mismatch) bool {
+			return m.world.hasRestarted && number(m.inKlamm.child("BaseOffset").value) < m.world.log.ends[m.partition()]
+		}},
+	{row: "a timestamp below -1 in a batch that the broker compresses", field: `Produce.*ErrorCode`,
+		kafka: "UNKNOWN_SERVER_ERROR", klamm: "INVALID_TIMESTAMP", when: requestHas(`times=-5`)},
+	{row: abortable, field: `(Produce|TxnOffsetCommit).*ErrorCode`, kafka: "TRANSACTION_ABORTABLE", klamm: "INVALID_TXN_STATE",
+		when: requestHas(`^(Produce v(\d|10)|TxnOffsetCommit v[0-3]) `)},
+	{row: abortable, field: `(Produce|TxnOffsetCommit).*ErrorCode`, kafka: "INVALID_TXN_STATE", klamm: "TRANSACTION_ABORTABLE",
+		when: requestHas(`^(Produce v11|TxnOffsetCommit v4) `)},
+	{row: deletedOffsets, field: `Fetch.*LastStableOffset`, when: func(m *mismatch) bool {
+		return m.isDeleted(m.kafka) && number(m.klamm) == m.logStart()
+	}},
+	{row: deletedOffsets, field: `ListOffsets.*\.(Offset|Timestamp|LeaderEpoch)`, when: func(m *mismatch) bool {
+		return m.isDeleted(m.inKafka.child("Offset").value) && !m.isDeleted(m.inKlamm.child("Offset").value)
+	}},
+	{row: "the size of a partition", field: `DescribeLogDirs.*Size`, when: func(m *mismatch) bool {
+		return m.world.log.isRecompressed || m.logStart() > 0 && number(m.klamm) < number(m.kafka)
+	}},
+	{row: "a fetch session across the recreation of a topic", field: `Fetch.*Partitions.ErrorCode`,
+		kafka: "INCONSISTENT_TOPIC_ID", klamm: "UNKNOWN_TOPIC_ID"},
+
+	// Groups.
+	{row: "a group without members and offsets", field: "ListGroups.Groups", klamm: absent, diverges: true, when: func(m *mismatch) bool {
+		return m.world.hasRestarted && m.element().child("ProtocolType").value == `""`
+	}},
+	{row: "a pending SyncGroup of a member that leaves", field: "SyncGroup", kafka: pending, diverges: true, when: func(m *mismatch) bool {
+		return m.inKlamm.child("ErrorCode").value == "UNKNOWN_MEMBER_ID"
+	}},
+	{row: "the last member leaves a consumer, share or streams group", field: `.*GroupDescribe.Groups.AssignmentEpoch`, when: func(m *mismatch) bool {
+		return len(m.inKafka.child("Members").children) == 0 && number(m.klamm) < number(m.kafka)
+	}},
+	{row: "a streams group whose changelog has the wrong number of partitions", field: "StreamsGroupHeartbeat.ErrorCode",
+		kafka: "UNKNOWN_SERVER_ERROR", klamm: noError, diverges: true, when: func(m *mismatch) bool {
+			return m.inKlamm.child("Status").child("[2]").value == present
+		}},
+	{row: "the lag of a share group that skips aborted records", field: `DescribeShareGroupOffsets.*Lag`, kafka: `\d+`, klamm: `\d+`,
+		when: func(m *mismatch) bool { return m.world.log.skipsAborted }},
+	{row: "the start offset of a share partition", field: `DescribeShareGroupOffsets.*StartOffset`, when: func(m *mismatch) bool {
+		return m.world.log.skipsAborted && number(m.kafka) < number(m.klamm)
+	}},
+
+	// Administration.
+	{row: combinedNode, field: "ApiVersions.ApiKeys", kafka: absent,
+		when: within("52", "53", "54", "56", "58", "59", "62", "63", "67", "70", "73", "82")},
+	{row: combinedNode, field: "DescribeCluster.ErrorCode", kafka: "MISMATCHED_ENDPOINT_TYPE", when: requestHas("EndpointType:2")},
+	{row: "71", field: "ApiVersions.ApiKeys", kafka: absent, when: within("71")},
+	{row: "72", field: "ApiVersions.ApiKeys", kafka: absent, when: within("72")},
+	{row: configValues, field: `(CreateTopics|DescribeConfigs).*(Source|ConfigSynonyms)`, when: within("min.insync.replicas")},
+	{row: configValues, field: "DescribeConfigs.Resources.Configs", klamm: absent,
+		when: within("consumer.assignor.offload.enable", "share.assignor.offload.enable", "streams.assignor.offload.enable",
+			"streams.num.warmup.replicas")},
+	{row: configValues, field: "CreateTopics.Topics.Configs.Value", when: func(m *mismatch) bool { return meaning(m.kafka) == meaning(m.klamm) }},
+	{row: "DescribeTopicPartitions with an empty name", field: `DescribeTopicPartitions.*`, when: func(m *mismatch) bool {
+		return m.exchange.answer.child("Topics").child("[]").child("ErrorCode").value == "UNKNOWN_SERVER_ERROR"
+	}},
+	{row: "a forbidden topic in a paged DescribeTopicPartitions", field: "DescribeTopicPartitions.Topics", klamm: absent, when: func(m *mismatch) bool {
+		return m.element().child("ErrorCode").value == "TOPIC_AUTHORIZATION_FAILED" && hasSmallPages(m)
+	}},
+	{row: "APPEND or SUBTRACT on a metrics subscription", field: "IncrementalAlterConfigs.Resources.ErrorCode",
+		kafka: "INVALID_CONFIG", klamm: "NONE|INVALID_REQUEST", when: requestHas(`ResourceType:16 .*"(metrics|match)" Op:[23].*ValidateOnly`)},
+	{row: "CreateAcls with the operation ANY", field: "CreateACLs.Results.ErrorCode",
+		kafka: "UNKNOWN_SERVER_ERROR", klamm: "INVALID_REQUEST", when: requestHas("Operation:1 ")},
+
+	// Both brokers refuse.
+	{row: twoErrors, field: `Produce.*ErrorCode`, kafka: "UNKNOWN_TOPIC_OR_PARTITION", klamm: "INVALID_REQUIRED_ACKS"},
+	{row: twoErrors, field: `IncrementalAlterConfigs.*ErrorCode`, kafka: "INVALID_CONFIG", klamm: "INVALID_TOPIC_EXCEPTION",
+		when: requestHas("Op:[23]")},
+	{row: refusalFields, field: `DescribeUserSCRAMCredentials.Results|(AlterPartitionAssignments|ListPartitionReassignments|ElectLeaders).Topics`,
+		klamm: absent, when: func(m *mismatch) bool {
+			return m.exchange.answer.child("ErrorCode").value == "CLUSTER_AUTHORIZATION_FAILED"
+		}},
+	{row: refusalFields, field: `(Renew|Expire)DelegationToken.ExpiryTimestamp`, kafka: "0", klamm: "-1", when: isRefused},
+	{row: refusalFields, field: `Produce.*LogStartOffset|ListTransactions.UnknownStateFilters`, kafka: "-1|null", when: isRefused},
+	{row: refusalFields, field: "DescribeTopicPartitions.Topics|AlterUserSCRAMCredentials.Results", when: func(m *mismatch) bool {
+		return strings.HasSuffix(m.path, "']") && !m.exchange.succeeded()
+	}},
+}

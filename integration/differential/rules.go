@@ -1,0 +1,112 @@
+// How a difference is accepted.
+
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const compatibilityPage = "docs/reference/compatibility.md"
+
+// A rule accepts a difference in one field. Its patterns must match whole texts, and an empty one matches any.
+type rule struct {
+	// The first cell of the row of compatibilityPage that describes the difference.
+	row string
+	// Patterns for the field and for its two values.
+	field, kafka, klamm string
+	when                func(*mismatch) bool
+	// If set, the rule holds only for releases of Kafka before this one.
+	before string
+	// The states of the brokers differ afterwards, so the sequence ends.
+	diverges bool
+}
+
+var (
+	rules    = slices.Concat(accepted, acceptedForOlderReleases)
+	patterns = map[string]*regexp.Regexp{}
+)
+
+// checkRules refuses a rule that the manual does not describe, and compiles the patterns.
+func checkRules() {
+	page, err := os.ReadFile(compatibilityPage)
+	must(err)
+	for _, r := range rules {
+		if !strings.Contains(string(page), "\n| "+r.row+" |") {
+			fail("%s has no row %q, which a rule for %s names", compatibilityPage, r.row, r.field)
+		}
+		if r.field == "" || r.kafka == "" && r.klamm == "" && r.when == nil {
+			fail("a rule for the row %q needs a field, and values or a condition", r.row)
+		}
+		for _, pattern := range []string{r.field, r.kafka, r.klamm} {
+			patterns[pattern] = regexp.MustCompile("^(?:" + cmp.Or(pattern, ".*") + ")$")
+		}
+	}
+	rules = slices.DeleteFunc(rules, func(r rule) bool { return r.before != "" && kafkaRelease() >= r.before })
+}
+
+func ruleFor(m *mismatch) *rule {
+	for i, r := range rules {
+		if patterns[r.field].MatchString(m.field) && patterns[r.kafka].MatchString(m.kafka) && patterns[r.klamm].MatchString(m.klamm) &&
+			(r.when == nil || r.when(m)) {
+			return &rules[i]
+		}
+	}
+	return nil
+}
+
+// within holds below an element with one of these identities.
+func within(identities ...string) func(*mismatch) bool {
+	return func(m *mismatch) bool {
+		return slices.ContainsFunc(identities, func(identity string) bool { return strings.Contains(m.path, "["+identity+"]") })
+	}
+}
+
+// requestHas holds if the request, as a report prints it, has a match of the pattern.
+func requestHas(pattern string) func(*mismatch) bool {
+	compiled := regexp.MustCompile(pattern)
+	return func(m *mismatch) bool { return compiled.MatchString(m.world.describeRequest(m.exchange)) }
+}
+
+func isRefused(m *mismatch) bool { return m.inKafka.child("ErrorCode").value != noError }
+
+func number(text string) int64 {
+	value, _ := strconv.ParseInt(text, 10, 64)
+	return value
+}
+
+// meaning removes the spelling from the value of a configuration key.
+func meaning(value string) string {
+	value = strings.NewReplacer(" ", "", `"`, "").Replace(strings.ToLower(value))
+	if parsed, err := strconv.ParseFloat(value, 64); err == nil {
+		return fmt.Sprint(parsed)
+	}
+	return fmt.Sprint(slices.Compact(strings.Split(value, ",")))
+}
+
+// partition returns the one that the field belongs to.
+func (m *mismatch) partition() partition {
+	w := m.world
+	for _, p := range w.partitions() {
+		for _, topic := range []string{strings.TrimPrefix(p.topic, w.prefix), w.alias("id", w.topicID(p.topic))} {
+			if strings.Contains(m.path, fmt.Sprintf("[%s].Partitions[%d]", topic, p.index)) {
+				return p
+			}
+		}
+	}
+	return partition{}
+}
+
+func (m *mismatch) logStart() int64 { return m.world.log.starts[m.partition()] }
+
+func (m *mismatch) isDeleted(offset string) bool {
+	return number(offset) >= 0 && number(offset) < m.logStart()
+}
+
+// element returns Kafka's element of a list that klamm lacks.
+func (m *mismatch) element() *node { return m.inKafka.child(m.path[strings.LastIndex(m.path, "["):]) }
