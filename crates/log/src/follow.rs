@@ -46,7 +46,7 @@ impl Partition {
         let now_ms = self.shared.clock.now_ms();
         let mut inner = self.inner.lock();
         if inner.condition.flaws.is_stale {
-            return Err(stale());
+            return Err(AppendError::with(ErrorCode::NotLeaderOrFollower, "the log has to be copied again"));
         }
         match &mut inner.role {
             Role::Follower(follower) => follower.high_watermark = from.high_watermark,
@@ -67,14 +67,11 @@ impl Partition {
                 refused = Some(error);
                 break;
             }
-            let Some(gaps) =
-                inner.gaps.fetched(inner.log_end, &batch, (from.leader_epoch, from.high_watermark))
-            else {
-                self.change_stale(&mut inner, true);
-                refused = Some(stale());
-                break;
-            };
-            self.put_gaps(gaps, &mut inner, &mut ops);
+            self.put_gaps(
+                inner.gaps.fetched(inner.log_end, &batch, from.high_watermark),
+                &mut inner,
+                &mut ops,
+            );
             bytes += batch.len() as u64;
             let (base_offset, last_offset) = (batch.base_offset(), batch.last_offset());
             let epoch = batch.leader_epoch();
@@ -107,10 +104,6 @@ impl Partition {
             drop(self.move_log_start(inner, leader_log_start, Reason::LeaderLogStart));
         }
     }
-}
-
-fn stale() -> AppendError {
-    AppendError::with(ErrorCode::NotLeaderOrFollower, "the log has to be copied again")
 }
 
 /// Checks that a batch continues the log.

@@ -227,7 +227,7 @@ impl Partition {
         let high_watermark = inner.high_watermark;
         inner.role =
             Role::Follower(Follower { leader, partition_epoch, high_watermark, refused: BTreeMap::new() });
-        inner.leader_epoch = inner.leader_epoch.max(leader_epoch);
+        self.follow_epoch(&mut inner, leader_epoch);
         self.resign(&mut inner);
         is_new
     }
@@ -244,7 +244,7 @@ impl Partition {
         let refused = replicas.iter().map(|id| (*id, last(id))).collect();
         let high_watermark = inner.high_watermark;
         inner.role = Role::Follower(Follower { leader: None, partition_epoch, high_watermark, refused });
-        inner.leader_epoch = inner.leader_epoch.max(leader_epoch);
+        self.follow_epoch(&mut inner, leader_epoch);
         self.resign(&mut inner);
     }
 

@@ -14,53 +14,30 @@ pub(crate) struct Gaps {
     pub purged_to: Offset,
     /// Records were removed in favour of later ones below this offset.
     pub replaced_to: Offset,
-    /// Leader epoch in which those later records were committed already.
-    epoch: LeaderEpoch,
 }
 
 impl Gaps {
     fn encode(self) -> Bytes {
-        [&self.purged_to.to_be_bytes()[..], &self.replaced_to.to_be_bytes(), &self.epoch.to_be_bytes()]
-            .concat()
-            .into()
+        [self.purged_to, self.replaced_to].map(Offset::to_be_bytes).concat().into()
     }
 
     pub fn decode(mut note: &[u8]) -> Option<Self> {
-        let (purged_to, replaced_to) = (note.try_get_i64().ok()?, note.try_get_i64().ok()?);
-        Some(Self { purged_to, replaced_to, epoch: note.try_get_i32().ok()? })
+        Some(Self { purged_to: note.try_get_i64().ok()?, replaced_to: note.try_get_i64().ok()? })
     }
 
     pub fn cleaned(self, purged_to: Offset, replaced_to: Offset) -> Self {
-        Self {
-            purged_to: self.purged_to.max(purged_to),
-            replaced_to: self.replaced_to.max(replaced_to),
-            ..self
-        }
+        Self { purged_to: self.purged_to.max(purged_to), replaced_to: self.replaced_to.max(replaced_to) }
     }
 
     /// Forgets the offsets that other records may get.
     pub fn below(self, end: Offset) -> Self {
-        Self { purged_to: self.purged_to.min(end), replaced_to: self.replaced_to.min(end), ..self }
+        Self { purged_to: self.purged_to.min(end), replaced_to: self.replaced_to.min(end) }
     }
 
-    /// Accounts for a fetched batch, with its leader's epoch and high watermark. Returns `None` if the batch shows that
-    /// an unclean election has lost the later records.
-    pub fn fetched(
-        self,
-        log_end: Offset,
-        batch: &BatchView,
-        (epoch, committed): (LeaderEpoch, Offset),
-    ) -> Option<Self> {
-        if batch.base_offset() < self.replaced_to && batch.leader_epoch() > self.epoch {
-            return None;
-        }
+    /// Accounts for a fetched batch. Any committed record may have replaced those that it lacks.
+    pub fn fetched(self, log_end: Offset, batch: &BatchView, leader_high_watermark: Offset) -> Self {
         let has_gap = batch.base_offset() > log_end || batch.record_count() <= batch.last_offset_delta();
-        let awaits_earlier_leader = log_end < self.replaced_to && epoch != self.epoch;
-        Some(if has_gap && !awaits_earlier_leader {
-            Self { epoch, ..self.cleaned(0, committed) }
-        } else {
-            self
-        })
+        if has_gap { self.cleaned(0, leader_high_watermark) } else { self }
     }
 }
 
@@ -82,7 +59,7 @@ impl Partition {
     #[doc(hidden)]
     pub fn follow_purge(&self, leader_purged_to: Offset) {
         let mut inner = self.inner.lock();
-        self.store_gaps(inner.gaps.cleaned(leader_purged_to, 0), &mut inner);
+        self.store_gaps(inner.gaps.cleaned(leader_purged_to, leader_purged_to), &mut inner);
     }
 
     pub(crate) fn store_gaps(&self, gaps: Gaps, inner: &mut Inner) {
@@ -100,7 +77,16 @@ impl Partition {
         }
     }
 
-    /// Marks the log as stale if it lacks records below an offset in favour of records that it loses from there on.
+    /// Each replica compacts on its own, so a log has to fetch all of a compacted part in one leader epoch.
+    pub(crate) fn follow_epoch(&self, inner: &mut Inner, leader_epoch: LeaderEpoch) {
+        if leader_epoch > inner.leader_epoch {
+            self.diverge_at(inner, inner.log_end);
+            self.store_gaps(inner.gaps.below(inner.log_end), inner);
+            inner.leader_epoch = leader_epoch;
+        }
+    }
+
+    /// Marks the log as stale if it lacks records below an offset in favour of records from there on, which may be lost.
     pub(crate) fn diverge_at(&self, inner: &mut Inner, offset: Offset) {
         // Earlier releases stored only the cleaner's checkpoint.
         if inner.log_start < offset && offset < inner.gaps.replaced_to.max(inner.cleaned_to.unwrap_or(0)) {
@@ -109,7 +95,7 @@ impl Partition {
                 partition = self.name(),
                 offset,
                 effect,
-                "replica diverges in its compacted part"
+                "replica may differ from the new leader in its compacted part"
             );
             self.change_stale(inner, true);
         }

@@ -50,7 +50,7 @@ async fn a_truncation_makes_a_log_stale_if_it_leaves_a_key_without_its_value() {
         let mut world = World::new();
         let partition = world.partition_with(compacted);
         roll_and_clean(&world, &partition).await;
-        partition.follow(FollowerAssignment { leader: Some(2), leader_epoch: 1, partition_epoch: 1 });
+        follow(&partition, 1);
         partition.truncate_to(end).unwrap();
         let has_lost_key = extents(&world, &partition).is_empty();
         assert!(has_lost_key || end > 1);
@@ -60,41 +60,44 @@ async fn a_truncation_makes_a_log_stale_if_it_leaves_a_key_without_its_value() {
     }
 }
 
-/// Returns a follower that has fetched one record from a leader with the high watermark 9, and has restarted.
-async fn follower(world: &mut World, offset: Offset) -> Arc<Partition> {
-    let following = FollowerAssignment { leader: Some(2), leader_epoch: 1, partition_epoch: 1 };
-    let partition = world.partition_with(compacted);
-    partition.follow(following.clone());
-    partition.follow_purge(7);
-    assert!(fetch(&partition, offset, 1).await);
-    drop(partition);
-    world.reopen();
-    let partition = world.partition_with(compacted);
-    partition.follow(following);
-    partition
+fn follow(partition: &Partition, leader_epoch: i32) {
+    partition.follow(FollowerAssignment { leader: Some(2), leader_epoch, partition_epoch: leader_epoch });
 }
 
-async fn fetch(partition: &Arc<Partition>, offset: Offset, leader_epoch: i32) -> bool {
-    let batch = BatchBuilder::new().base_offset(offset).leader_epoch(leader_epoch);
+/// Returns a restarted replica that has fetched one record in epoch 1, from a leader with the high watermark 9.
+async fn follower(world: &mut World, offset: Offset, purged_to: Offset) -> Arc<Partition> {
+    let partition = world.partition_with(compacted);
+    follow(&partition, 1);
+    partition.follow_purge(purged_to);
+    let batch = BatchBuilder::new().base_offset(offset).leader_epoch(0);
     let batches = batch.record(NOW_MS, Some(b"a"), Some(b"1")).build();
-    let response = LeaderResponse { batches, leader_epoch, high_watermark: 9, log_start: 0 };
-    let Ok(pending) = partition.append_as_follower(&response, Ops::new()) else { return false };
-    pending.unwrap().await.is_ok()
+    let response = LeaderResponse { batches, leader_epoch: 1, high_watermark: 9, log_start: 0 };
+    partition.append_as_follower(&response, Ops::new()).unwrap().unwrap().await.unwrap();
+    drop(partition);
+    world.reopen();
+    world.partition_with(compacted)
+}
+
+#[tokio::test]
+async fn a_compacted_part_has_to_come_from_one_leader() {
+    for (offset, purged_to, is_stale) in
+        [(0, 0, false), (0, 7, true), (4, 0, true), (7, 7, true), (8, 7, false)]
+    {
+        let mut world = World::new();
+        let partition = follower(&mut world, offset, purged_to).await;
+        follow(&partition, 1);
+        assert!(!partition.flaws().is_stale);
+        follow(&partition, 2);
+        assert_eq!(partition.flaws().is_stale, is_stale, "{offset} {purged_to}");
+    }
 }
 
 #[tokio::test]
 async fn a_fetched_gap_needs_the_records_that_were_committed_then() {
-    for (first, next, epoch, is_stale) in
-        [(0, 1, 2, false), (4, 5, 1, false), (4, 8, 2, true), (4, 9, 2, false)]
-    {
-        let mut world = World::new();
-        let partition = follower(&mut world, first).await;
-        assert_eq!(fetch(&partition, next, epoch).await, !is_stale);
-        assert_eq!(partition.flaws().is_stale, is_stale, "{first} {next} {epoch}");
-    }
     for (end, is_stale) in [(0, false), (3, true)] {
         let mut world = World::new();
-        let partition = follower(&mut world, 4).await;
+        let partition = follower(&mut world, 8, 7).await;
+        follow(&partition, 2);
         partition.truncate_to(end).unwrap();
         assert_eq!((partition.flaws().is_stale, partition.purged_to()), (is_stale, end));
     }
