@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::Environment;
-use super::node_options::{REMOTE, SECRETS_DIR, USERS_FILE};
+use super::node_options::{KAFKA_VERSION, REMOTE, SECRETS_DIR, USERS_FILE};
 use klamm_config::spelling::nearest;
 use klamm_config::{BrokerConfig, broker, file, unused};
 use klamm_import::startup;
 
-/// Returns a warning for each `KLAMM_*` variable that resembles one about security, or names a key. Others may belong to
-/// scripts, or to a Kubernetes service named "klamm".
+/// Returns a warning for each `KLAMM_*` variable that resembles one whose absence goes unnoticed, or names a key. Others may
+/// belong to scripts, or to a Kubernetes service named "klamm".
 pub(super) fn of_variables(variables: &BTreeMap<String, String>) -> Vec<String> {
     let known = [
         "KLAMM_TLS",
@@ -20,6 +20,7 @@ pub(super) fn of_variables(variables: &BTreeMap<String, String>) -> Vec<String> 
         "KLAMM_OVERRIDE",
         "KLAMM_CONFIG",
         REMOTE,
+        KAFKA_VERSION,
         super::console::MODE,
     ];
     let meant = |name: &str| match name.strip_prefix("KLAMM_")? {

@@ -76,7 +76,10 @@ impl Translation {
             changes.set.push((key, AUTHORIZER.to_owned()));
         }
         for (former, successors) in RENAMED {
-            let Some(value) = get(former) else { continue };
+            // An invalid value keeps its key, so that the warning names what the user has set.
+            let is_duration = |value: &str| value.parse::<i64>().is_ok_and(|ms| ms >= 0);
+            let is_valid = |value: &String| !former.ends_with("max.ms") || is_duration(value);
+            let Some(value) = get(former).filter(is_valid) else { continue };
             changes.removed.push(former);
             changes
                 .set
@@ -126,6 +129,8 @@ mod tests {
                 "log.message.timestamp.before.max.ms=5 log.message.timestamp.after.max.ms=7",
                 0,
             ),
+            ("log.message.timestamp.difference.max.ms=", "log.message.timestamp.difference.max.ms=", 0),
+            ("log.message.timestamp.difference.max.ms=1h", "log.message.timestamp.difference.max.ms=1h", 0),
             ("log.segment.bytes=14", "log.segment.bytes=1048576", 1),
             ("log.segment.bytes=13", "log.segment.bytes=13", 0),
         ] {

@@ -136,7 +136,8 @@ fn key_status(name: &str, value: &str) -> KeyStatus {
     if key_in(TOPIC_KEYS, name).is_some() {
         return KeyStatus::Unknown(" of a broker: set it on a topic".to_owned());
     }
-    let near = nearest(name, BROKER_KEYS.iter().map(|key| key.name));
+    let own = key_in(BROKER_KEYS, &format!("klamm.{name}")).map(|key| key.name);
+    let near = own.or_else(|| nearest(name, BROKER_KEYS.iter().map(|key| key.name)));
     KeyStatus::Unknown(near.map_or_else(String::new, |key| format!(": did you mean {key}?")))
 }
 
@@ -154,6 +155,11 @@ mod tests {
         for name in ["ssl.verify", "listener.name.a.ssl.verify", "sasl.mechanism", "authorizer.mode"] {
             assert!(warnings(name)[0].starts_with(&format!("{name} is an unknown key")), "{name}");
         }
+    }
+
+    #[test]
+    fn an_own_key_without_its_prefix_gets_a_suggestion() {
+        assert!(warnings("kafka.version")[0].ends_with("did you mean klamm.kafka.version?"));
     }
 
     #[test]

@@ -47,6 +47,9 @@ async fn clients_get_only_what_kafka_3_9_has() {
     client.send(1, 1, &ShareGroupHeartbeatRequest::default()).await;
     assert!(client.is_closed().await);
 
+    let mut namesake = server.connect_as("broker-1-app").await;
+    assert_eq!(range(&namesake.call(4, &versions_request("test")).await, 76), None);
+
     // Replica fetchers do not negotiate versions.
     server.connect_as("broker-2-fetcher-0").await.call(18, &FetchRequest::default()).await;
     let mut command = server.connect().await;

@@ -48,7 +48,7 @@ fn translate(request: Request) -> Result<Request, Disconnect> {
     let (api, version) = (request.api, request.sent_version);
     let Some(translation) = Translation::of(api.key, version) else {
         let advice = if has_old_messages(api.key, version) {
-            "message formats 0 and 1 are not served; upgrade the client, or set its Kafka version to 0.11 or later (Version \
+            "message formats 0 and 1 are not served; upgrade the client, or set its Kafka version to 0.11.0 or later (Version \
              in sarama, api_version in kafka-python, api.version.request=true in librdkafka)"
         } else {
             "ApiVersions lists the supported ones"

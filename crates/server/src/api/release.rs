@@ -41,7 +41,8 @@ impl Context {
         let is_own = software == "klamm"
             || self.forwarded
             || self.connection.listener.kind == ListenerKind::Controller
-            || is_of_node(client_id)
+            // Replica fetchers send no software name, and do not negotiate versions.
+            || software.is_empty() && is_of_node(client_id)
             || OF_KAFKA_NODES.iter().any(|prefix| client_id.starts_with(prefix));
         (!is_own).then_some(release)
     }

@@ -122,6 +122,10 @@ async fn open_in_order(
     let shares = Shares::new(&clock, &logs, &metadata, config, &stopping, &security.brokers);
     let sessions = usize::try_from(config.max_incremental_fetch_session_cache_slots).unwrap_or(0);
     let quotas = quotas::open(&metadata, config);
+    let release = Release::of(config);
+    if let Some(Release { name, .. }) = release {
+        klamm_base::info!(kafka_version = name, "clients get only the APIs and features of this release");
+    }
     let handles = Arc::new(BrokerHandles {
         node_id: config.node_id,
         cluster_id: Arc::clone(metadata.cluster_id()),
@@ -143,7 +147,7 @@ async fn open_in_order(
         metrics: Metrics::new(),
         activity: Activity::new(clock.now_ms()),
         backups,
-        release: Release::of(config),
+        release,
         faults,
         levels,
         telemetry: Arc::new(Telemetry::new(usize::try_from(config.telemetry_max_bytes).unwrap_or(0))),

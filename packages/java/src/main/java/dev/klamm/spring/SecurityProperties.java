@@ -30,9 +30,14 @@ final class SecurityProperties {
             prefixes.add(TRUST_STORE);
         }
         if (protocols.stream().anyMatch(protocol -> protocol.startsWith("SASL"))) {
-            prefixes.addAll(List.of(LOGIN_CONFIG, "java.security.krb5.", "org.apache.kafka.sasl."));
+            prefixes.addAll(List.of("java.security.krb5.", "org.apache.kafka.sasl."));
             String location = System.getProperty(LOGIN_CONFIG, "");
-            referring = location + read(location);
+            String text = read(location);
+            // A file without a section for brokers belongs to the application's clients.
+            if (text.isEmpty() || text.contains("KafkaServer")) {
+                prefixes.add(LOGIN_CONFIG);
+                referring = location + text;
+            }
         }
         Map<String, String> properties = new TreeMap<>();
         for (String name : System.getProperties().stringPropertyNames()) {
