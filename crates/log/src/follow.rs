@@ -67,11 +67,6 @@ impl Partition {
                 refused = Some(error);
                 break;
             }
-            self.put_gaps(
-                inner.gaps.fetched(inner.log_end, &batch, from.high_watermark),
-                &mut inner,
-                &mut ops,
-            );
             bytes += batch.len() as u64;
             let (base_offset, last_offset) = (batch.base_offset(), batch.last_offset());
             let epoch = batch.leader_epoch();

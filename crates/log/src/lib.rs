@@ -68,6 +68,8 @@ mod waiters;
 mod walk;
 mod watch;
 
+#[doc(hidden)]
+pub use compaction::gaps::Gaps;
 pub use compaction::{CleanerMetrics, CleanerSettings};
 pub use follow::LeaderResponse;
 pub use import::{LogHistory, LogImport};

@@ -3,7 +3,7 @@
 pub const ACTIVITY: u16 = u16::from_be_bytes(*b"ka");
 pub const BACKUP: u16 = u16::from_be_bytes(*b"kb");
 pub const IMPERSONATION: u16 = u16::from_be_bytes(*b"kl");
-pub const PURGED_TO: u16 = u16::from_be_bytes(*b"kt");
+pub const GAPS: u16 = u16::from_be_bytes(*b"kt");
 pub const REGISTRY: u16 = u16::from_be_bytes(*b"ks");
 
 /// API, tag and purpose, for the manual.
@@ -15,6 +15,10 @@ pub const ALL: [(&str, u16, &str); 5] = [
         "a query for the broker's recent activity in JSON, and its report of at most 1 MB. An invalid query, or one above 64 KiB or 200 groups, gets INVALID_REQUEST",
     ),
     ("DescribeCluster", BACKUP, "the requests of `klamm backup` for a checkpoint and its files"),
-    ("Fetch", PURGED_TO, "for a follower, the offset below which the leader has removed expired tombstones"),
+    (
+        "Fetch",
+        GAPS,
+        "for a follower, the offsets below which the leader has removed expired tombstones, and has compacted its log",
+    ),
     ("Produce", REGISTRY, "the schema registry's conditional append to `_schemas`"),
 ];

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use bytes::{Buf as _, Bytes};
+use bytes::Bytes;
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -16,9 +16,10 @@ use super::session::SessionFetch;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicIdPartition};
 use klamm_client::{ClientError, Peer};
+use klamm_log::Gaps;
 use klamm_metadata::OwnEpoch;
 use klamm_protocol::messages::*;
-use klamm_protocol::tags::PURGED_TO;
+use klamm_protocol::tags::GAPS;
 
 /// Limits of a fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,8 +53,8 @@ pub(crate) struct FetchedPartition {
     pub records: Bytes,
     pub high_watermark: Offset,
     pub log_start: Offset,
-    /// Offset below which the leader has removed expired tombstones, if the fetch was below it.
-    pub purged_to: Option<Offset>,
+    /// Present if the records are from the compacted part of the leader's log.
+    pub gaps: Option<Gaps>,
 }
 
 /// Response to a fetch.
@@ -112,13 +113,13 @@ pub async fn fetch(
                 }
                 None => Fetched::Records { log_start },
             };
-            let purged_to = partition.unknown_tagged_fields.get(&PURGED_TO.into());
+            let gaps = partition.unknown_tagged_fields.get(&GAPS.into());
             FetchedPartition {
                 key: TopicIdPartition { topic_id, partition: partition.partition_index },
                 fetched,
                 high_watermark: partition.high_watermark,
                 log_start,
-                purged_to: purged_to.and_then(|field| field.clone().try_get_i64().ok()),
+                gaps: gaps.and_then(|field| Gaps::decode(field)),
                 records: partition.records.unwrap_or_default(),
             }
         })

@@ -324,6 +324,7 @@ impl ReplicaListener for ReplicaManager {
 
     /// Starts fetches of partitions that are led elsewhere.
     fn after_role_change(&self, image: &Image, topics: &BTreeSet<Uuid>) {
+        self.repairs.update(self.environment.node_id, image, topics, &self.environment.logs);
         let mut state = self.state.lock();
         for (leader, fetcher) in state.fetchers.iter().map(|((leader, _), fetcher)| (*leader, fetcher)) {
             if let Some(address) = address(image, leader, &self.listener) {
@@ -344,7 +345,6 @@ impl ReplicaListener for ReplicaManager {
             );
         }
         drop(state);
-        self.repairs.update(image, topics, &self.environment.logs);
         self.directories.update(image, topics);
         self.recoveries.update(image, topics, self.environment.clock.monotonic_ms());
     }

@@ -31,7 +31,7 @@ const RETRY_MS: i64 = 100;
 const RETRY_MAX_MS: i64 = 10_000;
 /// A failure is logged once the pause is this long.
 const WARN_FROM_MS: i64 = 1_600;
-/// Number of copies that grow at the same time, and the fetches of each in one turn.
+/// Number of copies that grow at the same time. Throttled ones count separately, so that no other waits for them.
 const COPIES_MAX: usize = 2;
 const FETCHES_PER_TURN: usize = 8;
 /// Reads from any replica, and reports no position (`FetchRequest.DEBUGGING_REPLICA_ID`).
@@ -78,6 +78,7 @@ struct Job {
     damaged: BTreeMap<NodeId, Offset>,
     is_unpatchable: bool,
     lacks_room: bool,
+    is_throttled: bool,
     replacement: Option<Arc<Replacement>>,
 }
 
@@ -100,15 +101,19 @@ impl Job {
 }
 
 impl Repairs {
-    /// Applies an image, after the logs have got their roles.
-    pub fn update(&self, image: &Image, topics: &BTreeSet<Uuid>, logs: &LogManager) {
+    /// Applies an image, after the logs have got their roles and before they fetch.
+    pub fn update(&self, node_id: NodeId, image: &Image, topics: &BTreeSet<Uuid>, logs: &LogManager) {
         let mut current = self.image.lock();
         *current = image.clone();
         for log in logs.flawed() {
-            // A recovering leader needs this replica's fetch now, and the task may be waiting for a dead broker.
-            let is_unled = partition_of(image, key_of(&log)).is_some_and(|one| one.serving_leader() < 0);
-            if is_unled && topics.contains(&log.topic_id()) {
-                log.set_withdrawn(false);
+            // These cannot wait for the task, which may be waiting for a dead broker.
+            let changed = partition_of(image, key_of(&log)).filter(|_| topics.contains(&log.topic_id()));
+            match changed.map(PartitionImage::serving_leader) {
+                // A recovering leader needs this replica's fetch.
+                Some(..0) => _ = log.set_withdrawn(false),
+                // A fetch would bring it into the ISR.
+                Some(leader) if leader != node_id && log.flaws().is_stale => _ = log.set_withdrawn(true),
+                Some(_) | None => {}
             }
             self.changed.notify_one();
         }
@@ -119,7 +124,10 @@ impl Repairs {
         let (clock, mut jobs) = (&environment.clock, BTreeMap::<TopicIdPartition, Job>::new());
         let mut peers = BTreeMap::new();
         loop {
-            let mut copies = jobs.values().filter(|job| job.is_copying()).count();
+            let mut copies = [0; 2];
+            for job in jobs.values() {
+                copies[usize::from(job.is_throttled)] += usize::from(job.is_copying());
+            }
             let mut earlier = std::mem::take(&mut jobs);
             for log in &environment.logs.flawed() {
                 let (key, image) = (key_of(log), self.image.lock().clone());
@@ -127,12 +135,14 @@ impl Repairs {
                 let seen = (partition_of(&image, key).map(|one| one.partition_epoch), log.flaws());
                 if job.seen != seen || job.due_ms <= Some(clock.monotonic_ms()) {
                     job.seen = seen;
-                    copies -= usize::from(job.is_copying());
+                    copies[usize::from(job.is_throttled)] -= usize::from(job.is_copying());
+                    job.is_throttled = environment.is_throttled(log);
+                    let copies = &mut copies[usize::from(job.is_throttled)];
                     let mut turn =
                         Turn { environment, listener, peers: &mut peers, image: &image, log, job: &mut job };
-                    let outcome = turn.run(self, directories, copies < COPIES_MAX).await;
+                    let outcome = turn.run(self, directories, *copies < COPIES_MAX).await;
                     job.schedule(log, outcome, clock.monotonic_ms());
-                    copies += usize::from(job.is_copying());
+                    *copies += usize::from(job.is_copying());
                 }
                 jobs.insert(key, job);
             }
@@ -401,12 +411,12 @@ impl Turn<'_> {
         answer: FetchedPartition,
     ) -> Outcome<bool> {
         let (copy, leader_epoch) = (Arc::clone(replacement.copy()), partition.leader_epoch);
-        let FetchedPartition { fetched, records: batches, high_watermark, log_start, purged_to, .. } = answer;
-        if let Some(purged_to) = purged_to {
-            if copy.misses_tombstones(purged_to) {
+        let FetchedPartition { fetched, records: batches, high_watermark, log_start, gaps, .. } = answer;
+        if let Some(gaps) = gaps {
+            if copy.misses_tombstones(gaps.purged_to) {
                 return Err("the leader has removed tombstones during the copy".to_owned());
             }
-            copy.follow_purge(purged_to);
+            copy.follow_gaps(gaps);
         }
         if fetched == Fetched::Error(ErrorCode::OffsetMovedToTieredStorage) {
             let remote = copy.remote().map_err(|error| error.to_string())?;

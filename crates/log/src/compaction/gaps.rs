@@ -4,20 +4,20 @@ use bytes::{Buf as _, Bytes};
 
 use crate::partition::{Inner, Partition};
 use klamm_base::types::{LeaderEpoch, Offset};
-use klamm_protocol::batch::BatchView;
 use klamm_storage::{Durability, Ops};
 
-/// Stored facts about what compaction has removed from a log, on this node or before the log was fetched.
+/// Stored facts about what compaction has removed from a log, on this node or before the log was fetched. A leader
+/// sends them to followers that fetch its compacted part.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Gaps {
-    /// Expired tombstones and markers were removed below this offset. A leader sends it to followers that fetch below it.
+pub struct Gaps {
+    /// Expired tombstones and markers were removed below this offset.
     pub purged_to: Offset,
     /// Records were removed in favour of later ones below this offset.
     pub replaced_to: Offset,
 }
 
 impl Gaps {
-    fn encode(self) -> Bytes {
+    pub fn encode(self) -> Bytes {
         [self.purged_to, self.replaced_to].map(Offset::to_be_bytes).concat().into()
     }
 
@@ -25,27 +25,27 @@ impl Gaps {
         Some(Self { purged_to: note.try_get_i64().ok()?, replaced_to: note.try_get_i64().ok()? })
     }
 
-    pub fn cleaned(self, purged_to: Offset, replaced_to: Offset) -> Self {
+    pub(crate) fn cleaned(self, purged_to: Offset, replaced_to: Offset) -> Self {
         Self { purged_to: self.purged_to.max(purged_to), replaced_to: self.replaced_to.max(replaced_to) }
     }
 
     /// Forgets the offsets that other records may get.
-    pub fn below(self, end: Offset) -> Self {
+    pub(crate) fn below(self, end: Offset) -> Self {
         Self { purged_to: self.purged_to.min(end), replaced_to: self.replaced_to.min(end) }
     }
+}
 
-    /// Accounts for a fetched batch. Any committed record may have replaced those that it lacks.
-    pub fn fetched(self, log_end: Offset, batch: &BatchView, leader_high_watermark: Offset) -> Self {
-        let has_gap = batch.base_offset() > log_end || batch.record_count() <= batch.last_offset_delta();
-        if has_gap { self.cleaned(0, leader_high_watermark) } else { self }
+impl Inner {
+    fn known_gaps(&self) -> Gaps {
+        // Earlier releases stored only the cleaner's checkpoint.
+        self.gaps.cleaned(0, self.cleaned_to.unwrap_or(0).max(self.gaps.purged_to))
     }
 }
 
 impl Partition {
-    /// Offset below which the log may lack expired tombstones and markers.
     #[doc(hidden)]
-    pub fn purged_to(&self) -> Offset {
-        self.inner.lock().gaps.purged_to
+    pub fn gaps(&self) -> Gaps {
+        self.inner.lock().known_gaps()
     }
 
     /// True if the leader has removed tombstones that this log has not fetched, after it sent some of its records.
@@ -55,11 +55,11 @@ impl Partition {
         inner.log_start < inner.log_end && inner.log_end.max(inner.gaps.purged_to) < leader_purged_to
     }
 
-    /// Stores the leader's offset, before the records that came with it are appended.
+    /// Stores the leader's gaps, before the records that came with them are appended.
     #[doc(hidden)]
-    pub fn follow_purge(&self, leader_purged_to: Offset) {
+    pub fn follow_gaps(&self, leader: Gaps) {
         let mut inner = self.inner.lock();
-        self.store_gaps(inner.gaps.cleaned(leader_purged_to, leader_purged_to), &mut inner);
+        self.store_gaps(inner.gaps.cleaned(leader.purged_to, leader.replaced_to), &mut inner);
     }
 
     pub(crate) fn store_gaps(&self, gaps: Gaps, inner: &mut Inner) {
@@ -88,8 +88,7 @@ impl Partition {
 
     /// Marks the log as stale if it lacks records below an offset in favour of records from there on, which may be lost.
     pub(crate) fn diverge_at(&self, inner: &mut Inner, offset: Offset) {
-        // Earlier releases stored only the cleaner's checkpoint.
-        if inner.log_start < offset && offset < inner.gaps.replaced_to.max(inner.cleaned_to.unwrap_or(0)) {
+        if inner.log_start < offset && offset < inner.known_gaps().replaced_to {
             let effect = "it is copied again before it rejoins the ISR";
             klamm_base::warn!(
                 partition = self.name(),

@@ -9,6 +9,7 @@ use tokio::net::TcpListener;
 use uuid::Uuid;
 
 use crate::manager::{ReplicaManager, ReplicaOptions};
+use crate::repair::Repairs;
 use klamm_base::clock::Clock;
 use klamm_config::BrokerConfig;
 use klamm_config::meta_properties::StoreOptions;
@@ -73,5 +74,22 @@ async fn a_restarted_leader_gets_a_new_connection_at_once() {
         connections.push(accepted.expect("the follower connects").unwrap());
     }
     replicas.stop().await;
+    logs.store().close().unwrap();
+}
+
+#[tokio::test]
+async fn a_stale_follower_withdraws_as_soon_as_it_has_a_leader() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = Store::open(directory.path(), &StoreOptions { node_id: 2, cluster_id: None }).unwrap();
+    let logs = LogManager::open(store, Clock::system(), LogSettings::default()).unwrap();
+    logs.create("t", TOPIC, 0, Arc::default()).unwrap();
+    let log = logs.get(TOPIC, 0).unwrap();
+    log.set_stale(true);
+    for (node_id, is_withdrawn) in [(1, false), (2, true)] {
+        // As it is while the partition has no leader.
+        log.set_withdrawn(false);
+        Repairs::default().update(node_id, &image(9092, 1), &[TOPIC].into(), &logs);
+        assert_eq!(log.is_withdrawn(), is_withdrawn);
+    }
     logs.store().close().unwrap();
 }

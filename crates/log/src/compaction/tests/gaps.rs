@@ -1,7 +1,7 @@
 //! Replicas that compaction keeps from catching up by fetching.
 
 use super::*;
-use crate::{FollowerAssignment, LeaderResponse};
+use crate::{FollowerAssignment, Gaps, LeaderResponse};
 
 async fn roll_and_clean(world: &World, partition: &Arc<Partition>) {
     for _ in 0..8 {
@@ -18,13 +18,13 @@ async fn a_log_remembers_the_last_tombstone_that_expired() {
         put(&partition, NOW_MS, keys).await;
     }
     roll_and_clean(&world, &partition).await;
-    assert_eq!(partition.purged_to(), 0, "{}", shown(&partition, 0));
+    assert_eq!(partition.gaps().purged_to, 0, "{}", shown(&partition, 0));
     world.clock.advance(DAY_MS);
     roll_and_clean(&world, &partition).await;
     assert!(shown(&partition, 0).starts_with("1:b 3:c"));
     drop(partition);
     world.reopen();
-    assert_eq!(world.partition_with(compacted).purged_to(), 3);
+    assert_eq!(world.partition_with(compacted).gaps().purged_to, 3);
 }
 
 #[tokio::test]
@@ -33,7 +33,7 @@ async fn a_replica_misses_only_tombstones_that_expired_after_its_first_fetch() {
         let mut world = World::new();
         let partition = world.partition_with(compacted);
         assert!(!partition.misses_tombstones(9));
-        partition.follow_purge(known);
+        partition.follow_gaps(Gaps { purged_to: known, replaced_to: known });
         put(&partition, NOW_MS, "a b").await;
         drop(partition);
         world.reopen();
@@ -65,10 +65,10 @@ fn follow(partition: &Partition, leader_epoch: i32) {
 }
 
 /// Returns a restarted replica that has fetched one record in epoch 1, from a leader with the high watermark 9.
-async fn follower(world: &mut World, offset: Offset, purged_to: Offset) -> Arc<Partition> {
+async fn follower(world: &mut World, offset: Offset, replaced_to: Offset) -> Arc<Partition> {
     let partition = world.partition_with(compacted);
     follow(&partition, 1);
-    partition.follow_purge(purged_to);
+    partition.follow_gaps(Gaps { purged_to: replaced_to.min(5), replaced_to });
     let batch = BatchBuilder::new().base_offset(offset).leader_epoch(0);
     let batches = batch.record(NOW_MS, Some(b"a"), Some(b"1")).build();
     let response = LeaderResponse { batches, leader_epoch: 1, high_watermark: 9, log_start: 0 };
@@ -80,25 +80,25 @@ async fn follower(world: &mut World, offset: Offset, purged_to: Offset) -> Arc<P
 
 #[tokio::test]
 async fn a_compacted_part_has_to_come_from_one_leader() {
-    for (offset, purged_to, is_stale) in
-        [(0, 0, false), (0, 7, true), (4, 0, true), (7, 7, true), (8, 7, false)]
+    for (offset, replaced_to, is_stale) in
+        [(0, 0, false), (0, 7, true), (5, 7, true), (6, 7, false), (8, 7, false)]
     {
         let mut world = World::new();
-        let partition = follower(&mut world, offset, purged_to).await;
+        let partition = follower(&mut world, offset, replaced_to).await;
         follow(&partition, 1);
         assert!(!partition.flaws().is_stale);
         follow(&partition, 2);
-        assert_eq!(partition.flaws().is_stale, is_stale, "{offset} {purged_to}");
+        assert_eq!(partition.flaws().is_stale, is_stale, "{offset} {replaced_to}");
     }
 }
 
 #[tokio::test]
-async fn a_fetched_gap_needs_the_records_that_were_committed_then() {
+async fn a_fetched_gap_needs_the_records_that_caused_it() {
     for (end, is_stale) in [(0, false), (3, true)] {
         let mut world = World::new();
         let partition = follower(&mut world, 8, 7).await;
         follow(&partition, 2);
         partition.truncate_to(end).unwrap();
-        assert_eq!((partition.flaws().is_stale, partition.purged_to()), (is_stale, end));
+        assert_eq!((partition.flaws().is_stale, partition.gaps().purged_to), (is_stale, end));
     }
 }

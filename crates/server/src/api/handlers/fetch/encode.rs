@@ -11,7 +11,7 @@ use crate::api::nodes::Node;
 use crate::api::response::Encoded;
 use crate::node::fetch_session::{NoRecords, TopicKey};
 use klamm_protocol::header::{RequestHeader, encode_response_header};
-use klamm_protocol::tags::PURGED_TO;
+use klamm_protocol::tags::GAPS;
 
 /// Smaller records are copied: a separate chunk would cost more than the copy.
 const PIECE_BYTES_MIN: usize = 4096;
@@ -125,7 +125,7 @@ impl Writer {
             Some(NoRecords::Diverging(epoch, end)) => Some((epoch, end)),
             Some(NoRecords::PreferredReplica(_) | NoRecords::Throttled) | None => None,
         };
-        let tags = [diverging.is_some(), partition.leader.is_some(), partition.purged_to.is_some()];
+        let tags = [diverging.is_some(), partition.leader.is_some(), partition.gaps.is_some()];
         self.uvarint(tags.into_iter().map(usize::from).sum());
         if let Some((epoch, end)) = diverging {
             self.bytes.put_slice(&[0, 13]);
@@ -139,10 +139,10 @@ impl Writer {
             self.bytes.put_i32(leader.epoch);
             self.bytes.put_u8(0);
         }
-        if let Some(offset) = partition.purged_to {
-            self.uvarint(PURGED_TO.into());
-            self.bytes.put_u8(8);
-            self.bytes.put_i64(offset);
+        if let Some(gaps) = partition.gaps.map(klamm_log::Gaps::encode) {
+            self.uvarint(GAPS.into());
+            self.uvarint(gaps.len());
+            self.bytes.put_slice(&gaps);
         }
     }
 
@@ -281,7 +281,7 @@ mod tests {
             },
             stored_end: 10,
             cut_at: None,
-            purged_to: None,
+            gaps: None,
         };
         let rack = [None, Some("a".into())];
         let node = |id: i32| Node {

@@ -109,8 +109,8 @@ struct PartitionAnswer {
     stored_end: Offset,
     /// Limit that kept further records out, if that matters for `min_bytes`.
     cut_at: Option<usize>,
-    /// For a follower that fetches below it, the offset up to which expired tombstones were removed.
-    purged_to: Option<i64>,
+    /// For a follower that fetches the compacted part of the log.
+    gaps: Option<klamm_log::Gaps>,
 }
 
 impl PartitionAnswer {
@@ -128,7 +128,7 @@ impl PartitionAnswer {
             no_records: None,
             stored_end: -1,
             cut_at: None,
-            purged_to: None,
+            gaps: None,
         }
     }
 
@@ -176,8 +176,8 @@ impl PartitionAnswer {
         let cut_at = (bytes < limits.min_bytes && has_more()).then_some(budget.bytes);
         // After the read, so that it covers every tombstone that the records lack.
         let followed = target.partition.as_ref().ok().filter(|_| bytes > 0 && limits.reader.is_follower());
-        let purged_to =
-            followed.map(|log| log.purged_to()).filter(|end| target.requested.fetch_offset < *end);
+        let gaps =
+            followed.map(|log| log.gaps()).filter(|gaps| target.requested.fetch_offset < gaps.replaced_to);
         Self {
             index: target.key.partition,
             error_code: 0,
@@ -196,7 +196,7 @@ impl PartitionAnswer {
             no_records: None,
             stored_end: read.stored_end,
             cut_at,
-            purged_to,
+            gaps,
         }
     }
 
