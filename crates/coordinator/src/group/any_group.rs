@@ -209,7 +209,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.validate_transactional_commit(request),
             Self::Consumer(group) => {
-                let is_member = request.generation_id >= 0
+                let is_member = request.generation_id != -1
                     || !request.member_id.is_empty()
                     || request.group_instance_id.is_some();
                 if is_member { group.validate_commit(request) } else { Ok(()) }

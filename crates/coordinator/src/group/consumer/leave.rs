@@ -85,6 +85,7 @@ impl ConsumerUpdate<'_> {
             }
         }
         self.refresh_topics(true);
+        self.reset_target_if_empty(self.group.epoch);
     }
 
     /// Removes a member after a timeout. `missed` is what it did not do in a rebalance; `None` if its session expired.

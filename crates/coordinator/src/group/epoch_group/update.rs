@@ -136,6 +136,13 @@ impl<G: EpochGroup> GroupUpdate<'_, G> {
         changed
     }
 
+    /// Gives an empty group the assignment of its epoch, so that its next member does not wait for the interval.
+    pub(in crate::group) fn reset_target_if_empty(&mut self, epoch: i32) {
+        if self.group.members().is_empty() {
+            self.record(Body::TargetEpoch(Some(TargetEpoch { epoch, assigned_at_ms: 0 })));
+        }
+    }
+
     /// Writes the tombstones of a member.
     pub(in crate::group) fn remove_member(&mut self, member_id: &Arc<str>) {
         self.record(Body::Current { member_id: member_id.clone(), value: None });

@@ -107,6 +107,7 @@ impl ShareUpdate<'_> {
     pub(super) fn fence(&mut self, member_id: &Arc<str>) {
         self.remove_member(member_id);
         self.refresh_topics(true);
+        self.reset_target_if_empty(self.group.epoch);
         self.cancel(self.session_timer(member_id));
     }
 

@@ -23,6 +23,7 @@ impl StreamsUpdate<'_> {
             validated_topology_epoch: self.group.validated_topology_epoch,
             assignment_configs: (*self.group.assignment_configs).clone(),
         })));
+        self.reset_target_if_empty(epoch);
     }
 
     /// Removes a member after a timeout. `missed` is what it did not do in a rebalance; `None` if its session expired.
