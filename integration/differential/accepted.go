@@ -12,6 +12,7 @@ const (
 	configValues   = "values in descriptions of topics and groups"
 	combinedNode   = "a single node without a controller listener"
 	abortable      = "a write outside the producer's transaction"
+	deferredBatch  = "a batch that may have overtaken a refused one"
 	restartEpochs  = "leader epochs after a restart"
 )
 
@@ -20,13 +21,13 @@ var hasSmallPages = requestHas("ResponsePartitionLimit:")
 var accepted = []rule{
 	// Logs.
 	{row: restartEpochs, field: `.*\.(Leader|Coordinator)Epoch`, kafka: `[^-]*`, klamm: `[^-]*`, when: func(m *mismatch) bool {
-		return m.world.hasRestarted && !strings.HasPrefix(m.field, "OffsetFetch")
+		return m.world.hasRestarted && m.kafka != "0" && !strings.HasPrefix(m.field, "OffsetFetch")
 	}},
 	{row: "a retry of a batch before the producer's last five", field: `Produce.*ErrorCode`,
 		kafka: "OUT_OF_ORDER_SEQUENCE_NUMBER", klamm: "DUPLICATE_SEQUENCE_NUMBER", when: func(m *mismatch) bool { return m.exchange.isRetry }},
 	{row: "a retry after a clean restart", field: `Produce.*ErrorCode`, kafka: "OUT_OF_ORDER_SEQUENCE_NUMBER", klamm: noError,
 		when: func(m *mismatch) bool {
-			return m.world.hasRestarted && number(m.inKlamm.child("BaseOffset").value) < m.world.log.ends[m.partition()]
+			return m.world.hasRestarted && m.inKlamm.child("BaseOffset").value == m.exchange.earlierOffset
 		}},
 	{row: "a timestamp below -1 in a batch that the broker compresses", field: `Produce.*ErrorCode`,
 		kafka: "UNKNOWN_SERVER_ERROR", klamm: "INVALID_TIMESTAMP", when: requestHas(`times=-5`)},
@@ -38,7 +39,7 @@ var accepted = []rule{
 		return m.isDeleted(m.kafka) && number(m.klamm) == m.logStart()
 	}},
 	{row: deletedOffsets, field: `ListOffsets.*\.(Offset|Timestamp|LeaderEpoch)`, when: func(m *mismatch) bool {
-		return m.isDeleted(m.inKafka.child("Offset").value) && !m.isDeleted(m.inKlamm.child("Offset").value)
+		return m.logStart() > 0 && number(m.inKafka.child("Offset").value) < m.logStart() && m.isFoundInRemainingRecords()
 	}},
 	{row: "the size of a partition", field: `DescribeLogDirs.*Size`, when: func(m *mismatch) bool {
 		return m.world.log.isRecompressed || m.logStart() > 0 && number(m.klamm) < number(m.kafka)
@@ -52,9 +53,6 @@ var accepted = []rule{
 	}},
 	{row: "a pending SyncGroup of a member that leaves", field: "SyncGroup", kafka: pending, diverges: true, when: func(m *mismatch) bool {
 		return m.inKlamm.child("ErrorCode").value == "UNKNOWN_MEMBER_ID"
-	}},
-	{row: "the last member leaves a consumer, share or streams group", field: `.*GroupDescribe.Groups.AssignmentEpoch`, when: func(m *mismatch) bool {
-		return len(m.inKafka.child("Members").children) == 0 && number(m.klamm) < number(m.kafka)
 	}},
 	{row: "a streams group whose changelog has the wrong number of partitions", field: "StreamsGroupHeartbeat.ErrorCode",
 		kafka: "UNKNOWN_SERVER_ERROR", klamm: noError, diverges: true, when: func(m *mismatch) bool {
@@ -70,6 +68,9 @@ var accepted = []rule{
 	{row: combinedNode, field: "ApiVersions.ApiKeys", kafka: absent,
 		when: within("52", "53", "54", "56", "58", "59", "62", "63", "67", "70", "73", "82")},
 	{row: combinedNode, field: "DescribeCluster.ErrorCode", kafka: "MISMATCHED_ENDPOINT_TYPE", when: requestHas("EndpointType:2")},
+	{row: "the request versions that Kafka 4.0 removed", field: "ApiVersions.ApiKeys.MinVersion", when: func(m *mismatch) bool {
+		return kafkaRelease() == newestRelease && number(m.klamm) < number(m.kafka)
+	}},
 	{row: "71", field: "ApiVersions.ApiKeys", kafka: absent, when: within("71")},
 	{row: "72", field: "ApiVersions.ApiKeys", kafka: absent, when: within("72")},
 	{row: configValues, field: `(CreateTopics|DescribeConfigs).*(Source|ConfigSynonyms)`, when: within("min.insync.replicas")},

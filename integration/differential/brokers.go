@@ -154,8 +154,7 @@ func (b *broker) command(settings []string) *exec.Cmd {
 	file := b.directory + "/server.properties"
 	must(os.WriteFile(file, []byte(text+"\nlog.dirs="+b.directory+"/data\n"), 0o600))
 	command := exec.Command(os.Getenv("KLAMM_BIN"), "--config", file, "--admin-listen", address(0), "--console", "off")
-	// Earlier releases of klamm lack the option.
-	if help, _ := exec.Command(command.Path, "--help").Output(); strings.Contains(string(help), "--kafka-version") {
+	if kafkaRelease() != newestRelease {
 		command.Args = append(command.Args, "--kafka-version", kafkaRelease())
 	}
 	// One thread keeps the order in which requests arrive on different connections.
@@ -176,17 +175,17 @@ func (b *broker) start(settings []string) {
 	probe := connection{port: b.port}
 	defer probe.close()
 	for deadline := time.Now().Add(15 * time.Minute); probe.call(kmsg.NewPtrApiVersionsRequest()) == nil; {
-		if b.checkRunning(); time.Now().After(deadline) {
+		if b.checkRunning("during its start"); time.Now().After(deadline) {
 			fail("%s does not answer:\n%s", b.name, b.endOfLog())
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
 }
 
-func (b *broker) checkRunning() {
+func (b *broker) checkRunning(when string) {
 	select {
 	case <-b.exited:
-		fail("%s has exited:\n%s", b.name, b.endOfLog())
+		fail("%s has exited %s:\n%s", b.name, when, b.endOfLog())
 	default:
 	}
 }

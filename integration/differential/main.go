@@ -80,7 +80,10 @@ func run(brokers *pair) int {
 		fmt.Printf("%d answers were compared, and %d sequences showed a difference.\n", totals.answers, len(suspects))
 		brokers.investigate(suspects, totals)
 	}
-	if unreached := totals.print(brokers.versions); totals.failures > 0 || totals.answers == 0 || *needsAllAPIs && unreached > 0 {
+	if totals.sequences == 0 {
+		fail("no sequence was played: the time is 0, or the profiles of these seeds are not selected or need a newer Kafka")
+	}
+	if unreached := totals.print(brokers.versions); totals.failures > 0 || *needsAllAPIs && unreached > 0 {
 		return 1
 	}
 	return 0

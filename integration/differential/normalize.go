@@ -266,7 +266,7 @@ func (w *world) batches(raw []byte, aborted []kmsg.FetchResponseTopicPartitionAb
 		} else {
 			parts = append(parts, node{name: "Digest", value: w.digest(b.records)})
 		}
-		n.children = append(n.children, node{fmt.Sprint("[", b.FirstOffset, "]"), present, parts})
+		n.children = append(n.children, node{fmt.Sprint("[", i, "]"), present, parts})
 	}
 	return n
 }
@@ -284,6 +284,8 @@ func (w *world) digest(records []record) string {
 func (w *world) narrow(response kmsg.Response) {
 	isForeign := func(name string) bool { return !strings.HasPrefix(name, w.prefix) }
 	switch r := response.(type) {
+	case *kmsg.MetadataResponse:
+		drop(&r.Topics, func(t kmsg.MetadataResponseTopic) bool { return t.ErrorCode == 0 && isForeign(*t.Topic) })
 	case *kmsg.ListGroupsResponse:
 		drop(&r.Groups, func(group kmsg.ListGroupsResponseGroup) bool { return isForeign(group.Group) })
 	case *kmsg.ListTransactionsResponse:

@@ -29,6 +29,8 @@ type game struct {
 	kafka, klamm *world
 }
 
+const completed = "completed"
+
 var gamesStarted atomic.Int64
 
 // playAll runs each sequence up to its next restart, so that one restart serves all. It calls finished for one at a time.
@@ -40,8 +42,9 @@ func (p *pair) playAll(sequences iter.Seq[*sequence], finished func(*outcome)) {
 		slots <- true
 		running.Go(func() {
 			next := g.advance(after)
-			p.kafka.checkRunning()
-			p.klamm.checkRunning()
+			when := fmt.Sprint("while seed ", g.sequence.seed, " was among those running")
+			p.kafka.checkRunning(when)
+			p.klamm.checkRunning(when)
 			lock.Lock()
 			defer lock.Unlock()
 			if <-slots; next == noRestart {
@@ -115,6 +118,9 @@ func (g *game) compareStep() bool {
 			return differ("the next request", kafka.answer.name, klamm.answer.name)
 		}
 		g.compared = append(g.compared, kafka)
+		if klamm.wasDeferred {
+			g.accepted[deferredBatch]++
+		}
 		for _, m := range g.kafka.mismatches(kafka, klamm) {
 			if r := ruleFor(&m); r != nil {
 				g.accepted[r.row]++
@@ -129,7 +135,7 @@ func (g *game) compareStep() bool {
 		kafka.answer.children = nil
 	}
 	if g.kafka.trouble != "" || g.klamm.trouble != "" {
-		return differ("the step", cmp.Or(g.kafka.trouble, "completed"), cmp.Or(g.klamm.trouble, "completed"))
+		return differ("the step", cmp.Or(g.kafka.trouble, completed), cmp.Or(g.klamm.trouble, completed))
 	}
 	if len(g.kafka.exchanges) != len(g.klamm.exchanges) {
 		return differ("the number of answers", fmt.Sprint(len(g.kafka.exchanges)), fmt.Sprint(len(g.klamm.exchanges)))

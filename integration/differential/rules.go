@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 const compatibilityPage = "docs/reference/compatibility.md"
@@ -106,6 +108,32 @@ func (m *mismatch) logStart() int64 { return m.world.log.starts[m.partition()] }
 
 func (m *mismatch) isDeleted(offset string) bool {
 	return number(offset) >= 0 && number(offset) < m.logStart()
+}
+
+// isFoundInRemainingRecords checks klamm's answer to ListOffsets against the records that Kafka serves.
+func (m *mismatch) isFoundInRemainingRecords() bool {
+	request, p, found := m.exchange.request.(*kmsg.ListOffsetsRequest), m.partition(), number(m.inKlamm.child("Offset").value)
+	topic := request.Topics[slices.IndexFunc(request.Topics, func(t kmsg.ListOffsetsRequestTopic) bool { return t.Topic == p.topic })]
+	at := slices.IndexFunc(topic.Partitions, func(one kmsg.ListOffsetsRequestTopicPartition) bool { return one.Partition == p.index })
+	wanted, isolation := topic.Partitions[at].Timestamp, request.IsolationLevel
+	if request.Version < 2 {
+		isolation = 0
+	}
+	if wanted == largestTimestamp {
+		// Markers have each broker's own time, so the largest need not be at the same offset.
+		return found == -1 || m.logStart() <= found && found < m.world.offsetAt(p, latest)
+	} else if wanted < 0 {
+		return found == m.logStart()
+	}
+	remaining := fields{"IsolationLevel": isolation, "Topics": p.with(fields{"FetchOffset": m.logStart(), "PartitionMaxBytes": 20 << 20})}
+	for _, b := range decodeBatches(m.world.ask(kmsg.Fetch, remaining).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches) {
+		for _, r := range b.records {
+			if r.offset >= m.logStart() && r.timestamp >= wanted {
+				return found == r.offset
+			}
+		}
+	}
+	return found == -1
 }
 
 // element returns Kafka's element of a list that klamm lacks.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -15,6 +16,12 @@ import (
 // A difference fails the run if it shows this often: in different sequences, or in each play of one. Others depend on timing or on
 // random ids, and are only printed.
 const witnesses = 4
+
+// isSerious is true for a difference that fails the run at once: in stored records or offsets, or a step that klamm did not complete.
+func (m *mismatch) isSerious() bool {
+	isStored := strings.HasPrefix(m.field, allRecords) || strings.HasPrefix(m.field, "OffsetFetch") && !strings.HasSuffix(m.field, "ErrorCode")
+	return isStored || m.klamm == noResponse || m.kafka == completed
+}
 
 // A search holds the shortest sequence so far that shows a difference.
 type search struct {
@@ -29,7 +36,9 @@ func (p *pair) investigate(suspects []*outcome, totals *summary) {
 	for _, o := range suspects {
 		occurrences[o.difference.signature()]++
 	}
-	isRare := func(o *outcome) bool { return occurrences[o.difference.signature()] < witnesses }
+	isRare := func(o *outcome) bool {
+		return occurrences[o.difference.signature()] < witnesses && !o.difference.isSerious()
+	}
 	frequent := slices.DeleteFunc(slices.Clone(suspects), isRare)
 	rare := slices.DeleteFunc(suspects, func(o *outcome) bool { return !isRare(o) })
 	for range witnesses - 1 {
@@ -123,7 +132,8 @@ func (p *pair) shrink(searches []*search) {
 func (o *outcome) print(title string, lastRequests int) {
 	m, omitted := o.difference, max(0, len(o.compared)-lastRequests)
 	fmt.Printf("\n%s: %s\n", title, m.signature())
-	fmt.Printf("  Profile %s: make differential SEED=%d KAFKA_VERSION=%s\n", o.sequence.profile.name, o.sequence.seed, *kafkaVersion)
+	fmt.Printf("  Profile %s: make differential SEED=%d KAFKA_VERSION=%s KLAMM_BIN=%q ARGS=-restarts=%v\n",
+		o.sequence.profile.name, o.sequence.seed, *kafkaVersion, os.Getenv("KLAMM_BIN"), *restarts)
 	if omitted > 0 {
 		fmt.Printf("  (%d earlier requests)\n", omitted)
 	}

@@ -11,6 +11,8 @@ import (
 // Special timestamps of ListOffsets.
 const latest, earliest, largestTimestamp = -1, -2, -3
 
+const allRecords = "All records of a partition"
+
 type fetchSession struct{ id, epoch, version, isolation int }
 
 func (w *world) someOffset(p partition) int64 {
@@ -34,10 +36,12 @@ func (w *world) someByteLimit(oneIn int) int {
 }
 
 func (w *world) fetch() {
-	w.do(kmsg.Fetch, fields{"MaxBytes": w.someByteLimit(6), "IsolationLevel": w.between(0, 1), "Topics": w.someTopics(3, func(p partition) fields {
+	topics := w.someTopics(3, func(p partition) fields {
 		return fields{"FetchOffset": w.someOffset(p), "PartitionMaxBytes": min(1<<20, w.someByteLimit(3)),
 			"CurrentLeaderEpoch": w.someLeaderEpoch(10), "LastFetchedEpoch": w.someLeaderEpoch(15)}
-	})})
+	})
+	w.do(kmsg.Fetch, fields{"MaxBytes": w.someByteLimit(6), "IsolationLevel": w.between(0, 1), "Topics": topics,
+		"MaxWaitMillis": mostly(w, 8, 0, 20), "MinBytes": pick(w, 0, 1, 1<<20)})
 }
 
 func (w *world) fetchInSession() {
@@ -96,10 +100,10 @@ func (w *world) consume(p partition, offset int64) (records []record) {
 func (w *world) compareRecords(p partition) {
 	start := w.offsetAt(p, earliest)
 	facts := []node{leaf("LogStartOffset", start)}
-	for _, r := range w.consume(p, start) {
-		facts = append(facts, leaf(fmt.Sprint("[", r.offset, "]"), w.digest([]record{r})))
+	for i, r := range w.consume(p, start) {
+		facts = append(facts, leaf(fmt.Sprint("[", i, "]"), fmt.Sprint("offset ", r.offset, " ", w.digest([]record{r}))))
 	}
-	w.observe("All records of a partition", facts...)
+	w.observe(allRecords, facts...)
 }
 
 func (w *world) listOffsets() {

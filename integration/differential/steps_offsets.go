@@ -28,7 +28,7 @@ func (w *world) someMembership() membership {
 	}
 	m := mostly(w, 8, all[w.between(0, len(all)-1)], outsider)
 	return membership{mostly(w, 25, m.id, "", "stranger"), mostly[any](w, 25, m.instance, nil, "i0"),
-		max(-1, mostly(w, 10, m.epoch, m.epoch-1, m.epoch+1, -1))}
+		mostly(w, 10, m.epoch, m.epoch-1, m.epoch+1, -1)}
 }
 
 func (w *world) someCommit() fields {

@@ -12,6 +12,8 @@ import (
 
 type logState struct {
 	starts, ends map[partition]int64
+	// Base offsets of acknowledged batches, by partition, producer, epoch and sequence numbers.
+	acknowledged map[string]string
 	// Records get timestamps from this many milliseconds before the sequence began.
 	age        int64
 	timestamps []int64
@@ -22,7 +24,8 @@ type logState struct {
 }
 
 func newLogState() logState {
-	return logState{starts: map[partition]int64{}, ends: map[partition]int64{}, age: 5 * minute, timestamps: []int64{0}}
+	return logState{starts: map[partition]int64{}, ends: map[partition]int64{}, acknowledged: map[string]string{},
+		age: 5 * minute, timestamps: []int64{0}}
 }
 
 func (w *world) someTimestamp() int64 {
@@ -107,11 +110,20 @@ func (w *world) sendBatch(p *producer, to partition, encoded []byte) (baseOffset
 	request := w.build(kmsg.Produce, version,
 		fields{"TransactionID": p.transactionalID, "Acks": mostly(w, 10, -1, 1), "TimeoutMillis": minute, "Topics": to.with(fields{"Records": encoded})})
 	response := w.client().call(request)
-	// klamm refuses a batch once if it may have overtaken another one, and clients then retry.
-	if r, ok := response.(*kmsg.ProduceResponse); ok && p.id >= 0 && r.Topics[0].Partitions[0].ErrorCode == kerr.NotLeaderForPartition.Code {
+	var header kmsg.RecordBatch
+	must(header.ReadFrom(encoded))
+	r, isAnswered := response.(*kmsg.ProduceResponse)
+	isDeferred := isAnswered && !w.broker.isKafka() && p.id >= 0 && r.Topics[0].Partitions[0].ErrorCode == kerr.NotLeaderForPartition.Code
+	if isDeferred {
 		response = w.client().call(request)
 	}
-	return w.record(request, response).(*kmsg.ProduceResponse).Topics[0].Partitions[0].BaseOffset
+	baseOffset = w.record(request, response).(*kmsg.ProduceResponse).Topics[0].Partitions[0].BaseOffset
+	identity := fmt.Sprint(w.topicID(to.topic), to.index, header.ProducerID, header.ProducerEpoch, header.FirstSequence, header.NumRecords)
+	w.last().earlierOffset, w.last().wasDeferred = w.log.acknowledged[identity], isDeferred
+	if w.succeeded() {
+		w.log.acknowledged[identity] = fmt.Sprint(baseOffset)
+	}
+	return baseOffset
 }
 
 // pipeline sends writes and reads in one packet. Each must see all before it, and none after it.

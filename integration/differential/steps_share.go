@@ -111,7 +111,9 @@ func (w *world) inShareSession(m *shareMember, key kmsg.Key, acknowledgements li
 }
 
 func (w *world) shareFetch(m *shareMember, maxRecords int) {
-	response := w.inShareSession(m, kmsg.ShareFetch, nil, fields{"MaxWaitMillis": patience.Milliseconds() / 2, "MinBytes": 1, "MaxBytes": 1 << 20,
+	// Kafka may serve the fetch before a release takes effect.
+	batches := w.acknowledgements(m, pick(w, 0, 3, 1000), accept, reject)
+	response := w.inShareSession(m, kmsg.ShareFetch, batches, fields{"MaxWaitMillis": patience.Milliseconds() / 2, "MinBytes": 1, "MaxBytes": 1 << 20,
 		"MaxRecords": maxRecords, "BatchSize": pick(w, 2, 500, 500), "ShareAcquireMode": m.acquireMode})
 	for _, topic := range response.(*kmsg.ShareFetchResponse).Topics {
 		for _, run := range topic.Partitions[0].AcquiredRecords {
@@ -138,7 +140,11 @@ func acquiredRecords(p *kmsg.ShareFetchResponseTopicPartition) (records []record
 }
 
 func (w *world) acknowledge(m *shareMember, count int) {
-	var batches list
+	w.inShareSession(m, kmsg.ShareAcknowledge, w.acknowledgements(m, count, accept, accept, release, release, reject), fields{})
+}
+
+// acknowledgements settles the member's oldest records.
+func (w *world) acknowledgements(m *shareMember, count int, choices ...int) (batches list) {
 	for count = min(count, len(m.acquired)); count > 0; {
 		run := 1
 		for run < count && m.acquired[run] == m.acquired[0]+int64(run) {
@@ -146,12 +152,12 @@ func (w *world) acknowledge(m *shareMember, count int) {
 		}
 		types := make([]int, pick(w, 1, run))
 		for i := range types {
-			types[i] = pick(w, accept, accept, release, release, reject)
+			types[i] = pick(w, choices...)
 		}
 		batches = append(batches, fields{"FirstOffset": m.acquired[0], "LastOffset": m.acquired[run-1], "AcknowledgeTypes": types})
 		m.acquired, count = m.acquired[run:], count-run
 	}
-	w.inShareSession(m, kmsg.ShareAcknowledge, batches, fields{})
+	return batches
 }
 
 // closeShareSession acknowledges all records first, because Kafka would release them only after its answer.

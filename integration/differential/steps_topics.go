@@ -123,7 +123,7 @@ func (w *world) describeTopics() {
 	case 2:
 		w.doAt(kmsg.Metadata, w.versionIn(kmsg.Metadata, 12, newest), fields{"Topics": list{{"TopicID": w.topicID(a)}}})
 	default:
-		w.do(kmsg.Metadata, fields{"Topics": list{topicByName(a), topicByName(b)}, "AllowAutoTopicCreation": w.oneIn(2),
+		w.do(kmsg.Metadata, fields{"Topics": mostly(w, 20, list{topicByName(a), topicByName(b)}, nil), "AllowAutoTopicCreation": w.oneIn(2),
 			"IncludeTopicAuthorizedOperations": w.oneIn(2), "IncludeClusterAuthorizedOperations": w.oneIn(2)})
 	}
 }

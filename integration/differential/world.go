@@ -27,6 +27,10 @@ type exchange struct {
 	errors  []string
 	// The request has a batch that the broker has acknowledged before.
 	isRetry bool
+	// The offset of an earlier batch with the same producer, epoch and sequence numbers, if there is one.
+	earlierOffset string
+	// The batch was refused once, and sent again.
+	wasDeferred bool
 }
 
 func (e *exchange) key() kmsg.Key   { return kmsg.Key(e.request.Key()) }
