@@ -2,7 +2,11 @@
 
 package main
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
 
 // Rows that several rules share.
 const (
@@ -49,7 +53,9 @@ var accepted = []rule{
 
 	// Groups.
 	{row: "a group without members and offsets", field: "ListGroups.Groups", klamm: absent, diverges: true, when: func(m *mismatch) bool {
-		return m.world.hasRestarted && m.element().child("ProtocolType").value == `""`
+		group := fields{"Groups": list{{"Group": m.world.name(strings.Trim(m.element().child("Group").value, `"`))}}}
+		return m.world.hasRestarted && m.element().child("ProtocolType").value == `""` &&
+			len(m.world.ask(kmsg.OffsetFetch, group).(*kmsg.OffsetFetchResponse).Groups[0].Topics) == 0
 	}},
 	{row: "a pending SyncGroup of a member that leaves", field: "SyncGroup", kafka: pending, diverges: true, when: func(m *mismatch) bool {
 		return m.inKlamm.child("ErrorCode").value == "UNKNOWN_MEMBER_ID"
@@ -59,9 +65,12 @@ var accepted = []rule{
 			return m.inKlamm.child("Status").child("[2]").value == present
 		}},
 	{row: "the lag of a share group that skips aborted records", field: `DescribeShareGroupOffsets.*Lag`, kafka: `\d+`, klamm: `\d+`,
-		when: func(m *mismatch) bool { return m.world.log.skipsAborted }},
+		when: func(m *mismatch) bool {
+			difference := number(m.kafka) - number(m.klamm)
+			return m.world.log.skipsAborted && max(difference, -difference) <= m.world.skippedOffsets()
+		}},
 	{row: "the start offset of a share partition", field: `DescribeShareGroupOffsets.*StartOffset`, when: func(m *mismatch) bool {
-		return m.world.log.skipsAborted && number(m.kafka) < number(m.klamm)
+		return m.world.log.skipsAborted && number(m.kafka) < number(m.klamm) && number(m.klamm) <= m.world.nextSharedRecord(number(m.kafka))
 	}},
 
 	// Administration.

@@ -286,6 +286,9 @@ func (w *world) narrow(response kmsg.Response) {
 	switch r := response.(type) {
 	case *kmsg.MetadataResponse:
 		drop(&r.Topics, func(t kmsg.MetadataResponseTopic) bool { return t.ErrorCode == 0 && isForeign(*t.Topic) })
+	case *kmsg.DeleteTopicsResponse:
+		// Kafka shuffles the results, and a topic can have two.
+		slices.SortStableFunc(r.Topics, func(a, b kmsg.DeleteTopicsResponseTopic) int { return int(a.ErrorCode - b.ErrorCode) })
 	case *kmsg.ListGroupsResponse:
 		drop(&r.Groups, func(group kmsg.ListGroupsResponseGroup) bool { return isForeign(group.Group) })
 	case *kmsg.ListTransactionsResponse:

@@ -121,7 +121,9 @@ func (m *mismatch) isFoundInRemainingRecords() bool {
 	}
 	if wanted == largestTimestamp {
 		// Markers have each broker's own time, so the largest need not be at the same offset.
-		return found == -1 || m.logStart() <= found && found < m.world.offsetAt(p, latest)
+		end := m.world.offsetAt(p, latest)
+		// With read_committed, a record in an open transaction is not found.
+		return found == -1 && (end == m.logStart() || isolation == 1) || m.logStart() <= found && found < end
 	} else if wanted < 0 {
 		return found == m.logStart()
 	}

@@ -14,6 +14,8 @@ type logState struct {
 	starts, ends map[partition]int64
 	// Base offsets of acknowledged batches, by partition, producer, epoch and sequence numbers.
 	acknowledged map[string]string
+	// The next sequence number by partition, producer and epoch; -1 after a refusal.
+	expected map[string]int32
 	// Records get timestamps from this many milliseconds before the sequence began.
 	age        int64
 	timestamps []int64
@@ -25,7 +27,7 @@ type logState struct {
 
 func newLogState() logState {
 	return logState{starts: map[partition]int64{}, ends: map[partition]int64{}, acknowledged: map[string]string{},
-		age: 5 * minute, timestamps: []int64{0}}
+		expected: map[string]int32{}, age: 5 * minute, timestamps: []int64{0}}
 }
 
 func (w *world) someTimestamp() int64 {
@@ -113,14 +115,17 @@ func (w *world) sendBatch(p *producer, to partition, encoded []byte) (baseOffset
 	var header kmsg.RecordBatch
 	must(header.ReadFrom(encoded))
 	r, isAnswered := response.(*kmsg.ProduceResponse)
-	isDeferred := isAnswered && !w.broker.isKafka() && p.id >= 0 && r.Topics[0].Partitions[0].ErrorCode == kerr.NotLeaderForPartition.Code
+	writer := fmt.Sprint(w.topicID(to.topic), to.index, header.ProducerID, header.ProducerEpoch)
+	isOutOfOrder := p.id >= 0 && header.FirstSequence != w.log.expected[writer]
+	isDeferred := isAnswered && !w.broker.isKafka() && isOutOfOrder && r.Topics[0].Partitions[0].ErrorCode == kerr.NotLeaderForPartition.Code
 	if isDeferred {
 		response = w.client().call(request)
 	}
 	baseOffset = w.record(request, response).(*kmsg.ProduceResponse).Topics[0].Partitions[0].BaseOffset
-	identity := fmt.Sprint(w.topicID(to.topic), to.index, header.ProducerID, header.ProducerEpoch, header.FirstSequence, header.NumRecords)
+	identity := fmt.Sprintln(writer, header.FirstSequence, header.NumRecords)
 	w.last().earlierOffset, w.last().wasDeferred = w.log.acknowledged[identity], isDeferred
-	if w.succeeded() {
+	if w.log.expected[writer] = -1; w.succeeded() {
+		w.log.expected[writer] = header.FirstSequence + header.NumRecords
 		w.log.acknowledged[identity] = fmt.Sprint(baseOffset)
 	}
 	return baseOffset

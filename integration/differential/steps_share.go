@@ -31,6 +31,19 @@ func (m *shareMember) endSession() {
 
 func (w *world) sharedPartition() partition { return partition{w.name("b"), 0} }
 
+// skippedOffsets counts the aborted records and the markers.
+func (w *world) skippedOffsets() int64 {
+	return w.offsetAt(w.sharedPartition(), latest) - int64(len(w.consume(w.sharedPartition(), 0)))
+}
+
+// nextSharedRecord returns the offset of the first committed record from this one on, or the end of the log.
+func (w *world) nextSharedRecord(offset int64) int64 {
+	if records := w.consume(w.sharedPartition(), offset); len(records) > 0 {
+		return records[0].offset
+	}
+	return w.offsetAt(w.sharedPartition(), latest)
+}
+
 func (w *world) newShareMember(group string, index int) shareMember {
 	return shareMember{membership: membership{id: fmt.Sprintf("AAAAAAAAAAAAAAAAAAA%dAA", index)}, connection: connection{port: w.broker.port},
 		group: w.name(group), version: w.version(kmsg.ShareFetch), acquireMode: w.between(0, 1)}
