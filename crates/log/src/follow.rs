@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::partition::{Inner, Partition};
+use super::compaction::gaps::Compacted;
+use super::partition::{Inner, Partition, put_epochs};
 use super::pending::PendingAppend;
 use super::removal::Reason;
 use super::role::Role;
@@ -41,6 +42,19 @@ impl Partition {
         from: &LeaderResponse,
         extra: Ops,
     ) -> Result<Option<PendingAppend>, AppendError> {
+        self.append_fetched(from, &Compacted::default(), extra)
+    }
+
+    /// [`Self::append_as_follower`], with what the leader has said about compaction.
+    #[doc(hidden)]
+    pub fn append_fetched(
+        self: &Arc<Self>,
+        from: &LeaderResponse,
+        compacted: &Compacted,
+        extra: Ops,
+    ) -> Result<Option<PendingAppend>, AppendError> {
+        let Compacted { gaps, epochs } = compacted;
+        let mut epochs = epochs.iter().copied().peekable();
         let batches = whole_batches(&from.batches, from.leader_epoch);
         let config = self.config_now();
         let now_ms = self.shared.clock.now_ms();
@@ -70,6 +84,10 @@ impl Partition {
             bytes += batch.len() as u64;
             let (base_offset, last_offset) = (batch.base_offset(), batch.last_offset());
             let epoch = batch.leader_epoch();
+            while let Some((earlier, start)) = epochs.next_if(|next| next.0 <= epoch && next.1 <= base_offset)
+            {
+                put_epochs(&mut ops, self.id(), inner.epochs.assign(earlier, start));
+            }
             let largest_timestamp =
                 self.update_state(&mut inner, &batch, base_offset, epoch, &config.1, now_ms, &mut ops);
             let batch = batch.into_bytes();
@@ -80,6 +98,7 @@ impl Partition {
             return refused.map_or(Ok(None), Err);
         }
         inner.replicated_bytes += bytes;
+        self.put_gaps(inner.gaps.cleaned(gaps.purged_to, gaps.replaced_to), &mut inner, &mut ops);
         ops.put(&Key::PartitionState { partition: self.id() }, inner.state().encode());
         let appended = Appended {
             base_offset: first_offset,

@@ -209,7 +209,7 @@ impl Partition {
         };
         inner.role = Role::Leader(Leadership::begin(previous, leading, log_end, now_ms));
         inner.producers.clear_all_early();
-        self.store_gaps(inner.gaps.below(log_end), &mut inner);
+        self.lead_with_gaps(&mut inner);
         self.begin_epoch(&mut inner, epoch);
         self.advance_high_watermark(&mut inner);
         inner.wake();

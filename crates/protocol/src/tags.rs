@@ -3,7 +3,7 @@
 pub const ACTIVITY: u16 = u16::from_be_bytes(*b"ka");
 pub const BACKUP: u16 = u16::from_be_bytes(*b"kb");
 pub const IMPERSONATION: u16 = u16::from_be_bytes(*b"kl");
-pub const GAPS: u16 = u16::from_be_bytes(*b"kt");
+pub const COMPACTED: u16 = u16::from_be_bytes(*b"kt");
 pub const REGISTRY: u16 = u16::from_be_bytes(*b"ks");
 
 /// API, tag and purpose, for the manual.
@@ -17,8 +17,8 @@ pub const ALL: [(&str, u16, &str); 5] = [
     ("DescribeCluster", BACKUP, "the requests of `klamm backup` for a checkpoint and its files"),
     (
         "Fetch",
-        GAPS,
-        "for a follower, the offsets below which the leader has removed expired tombstones, and has compacted its log",
+        COMPACTED,
+        "for a follower, how far the leader has compacted and has removed expired tombstones, and where the leader epochs of those records start",
     ),
     ("Produce", REGISTRY, "the schema registry's conditional append to `_schemas`"),
 ];

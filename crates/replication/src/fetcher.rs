@@ -693,20 +693,17 @@ impl FollowedPartition {
         now_ms: MonotonicMs,
         backoff_ms: i64,
     ) -> Option<Appending> {
-        let FetchedPartition { key, records, high_watermark, log_start, gaps, .. } = answer;
-        if let Some(gaps) = gaps {
-            if self.log.misses_tombstones(gaps.purged_to) {
-                let effect = "it is copied again before it rejoins the ISR";
-                klamm_base::warn!(partition = self.log.name(), effect, "replica has missed tombstones");
-                self.log.set_stale(true);
-                self.follower.back_off(now_ms.get(), backoff_ms);
-                return None;
-            }
-            self.log.follow_gaps(gaps);
+        let FetchedPartition { key, records, high_watermark, log_start, compacted, .. } = answer;
+        if self.log.misses_tombstones(&compacted) {
+            let effect = "it is copied again before it rejoins the ISR";
+            klamm_base::warn!(partition = self.log.name(), effect, "replica has missed tombstones");
+            self.log.set_stale(true);
+            self.follower.back_off(now_ms.get(), backoff_ms);
+            return None;
         }
         let (leader_epoch, has_records) = (asked.current_leader_epoch, !records.is_empty());
         let from = LeaderResponse { batches: records, leader_epoch, high_watermark, log_start };
-        match self.log.append_as_follower(&from, Ops::new()) {
+        match self.log.append_fetched(&from, &compacted, Ops::new()) {
             Ok(pending) => {
                 self.follower.appended(self.log.offsets().log_end, self.log.latest_epoch(), high_watermark);
                 if has_records && pending.is_none() {

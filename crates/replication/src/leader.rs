@@ -16,10 +16,10 @@ use super::session::SessionFetch;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicIdPartition};
 use klamm_client::{ClientError, Peer};
-use klamm_log::Gaps;
+use klamm_log::Compacted;
 use klamm_metadata::OwnEpoch;
 use klamm_protocol::messages::*;
-use klamm_protocol::tags::GAPS;
+use klamm_protocol::tags::COMPACTED;
 
 /// Limits of a fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,8 +53,8 @@ pub(crate) struct FetchedPartition {
     pub records: Bytes,
     pub high_watermark: Offset,
     pub log_start: Offset,
-    /// Present if the records are from the compacted part of the leader's log.
-    pub gaps: Option<Gaps>,
+    /// Empty unless the records are from the compacted part of the leader's log.
+    pub compacted: Compacted,
 }
 
 /// Response to a fetch.
@@ -113,13 +113,13 @@ pub async fn fetch(
                 }
                 None => Fetched::Records { log_start },
             };
-            let gaps = partition.unknown_tagged_fields.get(&GAPS.into());
+            let compacted = partition.unknown_tagged_fields.get(&COMPACTED.into());
             FetchedPartition {
                 key: TopicIdPartition { topic_id, partition: partition.partition_index },
                 fetched,
                 high_watermark: partition.high_watermark,
                 log_start,
-                gaps: gaps.and_then(|field| Gaps::decode(field)),
+                compacted: compacted.and_then(|field| Compacted::decode(field)).unwrap_or_default(),
                 records: partition.records.unwrap_or_default(),
             }
         })

@@ -411,12 +411,9 @@ impl Turn<'_> {
         answer: FetchedPartition,
     ) -> Outcome<bool> {
         let (copy, leader_epoch) = (Arc::clone(replacement.copy()), partition.leader_epoch);
-        let FetchedPartition { fetched, records: batches, high_watermark, log_start, gaps, .. } = answer;
-        if let Some(gaps) = gaps {
-            if copy.misses_tombstones(gaps.purged_to) {
-                return Err("the leader has removed tombstones during the copy".to_owned());
-            }
-            copy.follow_gaps(gaps);
+        let FetchedPartition { fetched, records: batches, high_watermark, log_start, compacted, .. } = answer;
+        if copy.misses_tombstones(&compacted) {
+            return Err("the leader has removed tombstones during the copy".to_owned());
         }
         if fetched == Fetched::Error(ErrorCode::OffsetMovedToTieredStorage) {
             let remote = copy.remote().map_err(|error| error.to_string())?;
@@ -425,8 +422,9 @@ impl Turn<'_> {
             return self.blocking(move |_, _| copy.restart_after_remote(&start).map(|()| false)).await;
         }
         let admitted = self.environment.logs.store().admit_records(Source::Broker, batches.len()).await;
-        let pending = copy.append_as_follower(
+        let pending = copy.append_fetched(
             &LeaderResponse { batches, leader_epoch, high_watermark, log_start },
+            &compacted,
             Ops::new(),
         );
         drop(admitted);

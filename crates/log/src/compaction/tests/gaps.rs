@@ -1,7 +1,8 @@
 //! Replicas that compaction keeps from catching up by fetching.
 
 use super::*;
-use crate::{FollowerAssignment, Gaps, LeaderResponse};
+use crate::compaction::gaps::Gaps;
+use crate::{Compacted, FollowerAssignment, LeaderResponse};
 
 async fn roll_and_clean(world: &World, partition: &Arc<Partition>) {
     for _ in 0..8 {
@@ -18,30 +19,13 @@ async fn a_log_remembers_the_last_tombstone_that_expired() {
         put(&partition, NOW_MS, keys).await;
     }
     roll_and_clean(&world, &partition).await;
-    assert_eq!(partition.gaps().purged_to, 0, "{}", shown(&partition, 0));
+    assert_eq!(partition.inner.lock().gaps.purged_to, 0, "{}", shown(&partition, 0));
     world.clock.advance(DAY_MS);
     roll_and_clean(&world, &partition).await;
     assert!(shown(&partition, 0).starts_with("1:b 3:c"));
     drop(partition);
     world.reopen();
-    assert_eq!(world.partition_with(compacted).gaps().purged_to, 3);
-}
-
-#[tokio::test]
-async fn a_replica_misses_only_tombstones_that_expired_after_its_first_fetch() {
-    for (known, last_harmless) in [(0, 2), (5, 5)] {
-        let mut world = World::new();
-        let partition = world.partition_with(compacted);
-        assert!(!partition.misses_tombstones(9));
-        partition.follow_gaps(Gaps { purged_to: known, replaced_to: known });
-        put(&partition, NOW_MS, "a b").await;
-        drop(partition);
-        world.reopen();
-        let partition = world.partition_with(compacted);
-        for offset in 0..9 {
-            assert_eq!(partition.misses_tombstones(offset), offset > last_harmless, "{known} {offset}");
-        }
-    }
+    assert_eq!(world.partition_with(compacted).inner.lock().gaps.purged_to, 3);
 }
 
 #[tokio::test]
@@ -64,41 +48,63 @@ fn follow(partition: &Partition, leader_epoch: i32) {
     partition.follow(FollowerAssignment { leader: Some(2), leader_epoch, partition_epoch: leader_epoch });
 }
 
-/// Returns a restarted replica that has fetched one record in epoch 1, from a leader with the high watermark 9.
-async fn follower(world: &mut World, offset: Offset, replaced_to: Offset) -> Arc<Partition> {
+fn purged(purged_to: Offset) -> Compacted {
+    Compacted { gaps: Gaps { purged_to, replaced_to: 7 }, epochs: Vec::new() }
+}
+
+/// Returns a restarted replica that has fetched one record of epoch 3.
+async fn follower(world: &mut World, offset: Offset, leader: &Compacted) -> Arc<Partition> {
     let partition = world.partition_with(compacted);
-    follow(&partition, 1);
-    partition.follow_gaps(Gaps { purged_to: replaced_to.min(5), replaced_to });
-    let batch = BatchBuilder::new().base_offset(offset).leader_epoch(0);
+    follow(&partition, 4);
+    assert!(!partition.misses_tombstones(leader));
+    let batch = BatchBuilder::new().base_offset(offset).leader_epoch(3);
     let batches = batch.record(NOW_MS, Some(b"a"), Some(b"1")).build();
-    let response = LeaderResponse { batches, leader_epoch: 1, high_watermark: 9, log_start: 0 };
-    partition.append_as_follower(&response, Ops::new()).unwrap().unwrap().await.unwrap();
+    let response = LeaderResponse { batches, leader_epoch: 4, high_watermark: 9, log_start: 0 };
+    partition.append_fetched(&response, leader, Ops::new()).unwrap().unwrap().await.unwrap();
     drop(partition);
     world.reopen();
     world.partition_with(compacted)
 }
 
 #[tokio::test]
-async fn a_compacted_part_has_to_come_from_one_leader() {
-    for (offset, replaced_to, is_stale) in
-        [(0, 0, false), (0, 7, true), (5, 7, true), (6, 7, false), (8, 7, false)]
-    {
+async fn a_replica_misses_only_tombstones_that_its_source_still_had() {
+    for (known, leader_epoch, last_harmless) in [(0, 4, 2), (5, 4, 5), (5, 5, 2)] {
         let mut world = World::new();
-        let partition = follower(&mut world, offset, replaced_to).await;
-        follow(&partition, 1);
+        let partition = follower(&mut world, 1, &purged(known)).await;
+        follow(&partition, leader_epoch);
         assert!(!partition.flaws().is_stale);
-        follow(&partition, 2);
-        assert_eq!(partition.flaws().is_stale, is_stale, "{offset} {replaced_to}");
+        for offset in 0..=7 {
+            let misses = partition.misses_tombstones(&purged(offset));
+            assert_eq!(misses, offset > last_harmless, "{known} {leader_epoch} {offset}");
+        }
     }
 }
 
 #[tokio::test]
 async fn a_fetched_gap_needs_the_records_that_caused_it() {
-    for (end, is_stale) in [(0, false), (3, true)] {
+    for (end, is_stale) in [(0, false), (3, true), (7, false)] {
         let mut world = World::new();
-        let partition = follower(&mut world, 8, 7).await;
-        follow(&partition, 2);
+        let partition = follower(&mut world, 8, &purged(0)).await;
+        follow(&partition, 5);
         partition.truncate_to(end).unwrap();
-        assert_eq!((partition.flaws().is_stale, partition.gaps().purged_to), (is_stale, end));
+        assert_eq!(partition.flaws().is_stale, is_stale, "{end}");
     }
+}
+
+#[tokio::test]
+async fn epochs_that_start_in_a_gap_keep_their_offsets() {
+    let mut world = World::new();
+    let leader = Compacted { epochs: vec![(0, 0), (1, 2), (3, 4), (4, 7)], ..purged(0) };
+    let partition = follower(&mut world, 6, &leader).await;
+    assert_eq!([0, 1, 2, 3].map(|epoch| partition.epoch_end(epoch)), [(0, 2), (1, 4), (1, 4), (3, 7)]);
+    assert_eq!(partition.compacted(2, || Some(4)), Some(Compacted { epochs: vec![(1, 2)], ..purged(0) }));
+    assert_eq!(partition.compacted(7, || Some(8)), None);
+}
+
+#[test]
+fn a_field_is_decoded_only_up_to_the_end_of_an_entry() {
+    let leader = Compacted { epochs: vec![(1, 2)], ..purged(5) };
+    let field = leader.encode();
+    let decoded: Vec<_> = (0..=field.len()).filter_map(|end| Compacted::decode(&field[..end])).collect();
+    assert_eq!(decoded, [purged(5), leader]);
 }

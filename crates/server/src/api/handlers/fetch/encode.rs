@@ -11,7 +11,7 @@ use crate::api::nodes::Node;
 use crate::api::response::Encoded;
 use crate::node::fetch_session::{NoRecords, TopicKey};
 use klamm_protocol::header::{RequestHeader, encode_response_header};
-use klamm_protocol::tags::GAPS;
+use klamm_protocol::tags::COMPACTED;
 
 /// Smaller records are copied: a separate chunk would cost more than the copy.
 const PIECE_BYTES_MIN: usize = 4096;
@@ -125,7 +125,7 @@ impl Writer {
             Some(NoRecords::Diverging(epoch, end)) => Some((epoch, end)),
             Some(NoRecords::PreferredReplica(_) | NoRecords::Throttled) | None => None,
         };
-        let tags = [diverging.is_some(), partition.leader.is_some(), partition.gaps.is_some()];
+        let tags = [diverging.is_some(), partition.leader.is_some(), partition.compacted.is_some()];
         self.uvarint(tags.into_iter().map(usize::from).sum());
         if let Some((epoch, end)) = diverging {
             self.bytes.put_slice(&[0, 13]);
@@ -139,10 +139,10 @@ impl Writer {
             self.bytes.put_i32(leader.epoch);
             self.bytes.put_u8(0);
         }
-        if let Some(gaps) = partition.gaps.map(klamm_log::Gaps::encode) {
-            self.uvarint(GAPS.into());
-            self.uvarint(gaps.len());
-            self.bytes.put_slice(&gaps);
+        if let Some(compacted) = &partition.compacted {
+            self.uvarint(COMPACTED.into());
+            self.uvarint(compacted.len());
+            self.bytes.put_slice(compacted);
         }
     }
 
@@ -281,7 +281,7 @@ mod tests {
             },
             stored_end: 10,
             cut_at: None,
-            gaps: None,
+            compacted: None,
         };
         let rack = [None, Some("a".into())];
         let node = |id: i32| Node {

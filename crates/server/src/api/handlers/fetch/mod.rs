@@ -109,8 +109,8 @@ struct PartitionAnswer {
     stored_end: Offset,
     /// Limit that kept further records out, if that matters for `min_bytes`.
     cut_at: Option<usize>,
-    /// For a follower that fetches the compacted part of the log.
-    gaps: Option<klamm_log::Gaps>,
+    /// Tagged field for a follower that fetches the compacted part of the log.
+    compacted: Option<bytes::Bytes>,
 }
 
 impl PartitionAnswer {
@@ -128,7 +128,7 @@ impl PartitionAnswer {
             no_records: None,
             stored_end: -1,
             cut_at: None,
-            gaps: None,
+            compacted: None,
         }
     }
 
@@ -166,18 +166,19 @@ impl PartitionAnswer {
         let (in_place, next_offset) = in_place.unzip();
         let in_place = in_place.unwrap_or_default();
         let bytes = read.len() + in_place.iter().map(FilePart::len).sum::<usize>();
+        let last_batch = || BatchView::all(read.batches.last()?).last()?.ok();
+        let next_offset = || next_offset.or_else(|| Some(last_batch()?.last_offset() + 1));
         let has_more = || {
             if bytes == 0 {
                 return !budget.at_least_one_batch && target.requested.fetch_offset < end;
             }
-            let last_batch = || BatchView::all(read.batches.last()?).last()?.ok();
-            next_offset.or_else(|| Some(last_batch()?.last_offset() + 1)).is_some_and(|next| next < end)
+            next_offset().is_some_and(|next| next < end)
         };
         let cut_at = (bytes < limits.min_bytes && has_more()).then_some(budget.bytes);
         // After the read, so that it covers every tombstone that the records lack.
         let followed = target.partition.as_ref().ok().filter(|_| bytes > 0 && limits.reader.is_follower());
-        let gaps =
-            followed.map(|log| log.gaps()).filter(|gaps| target.requested.fetch_offset < gaps.replaced_to);
+        let compacted = followed
+            .and_then(|log| Some(log.compacted(target.requested.fetch_offset, next_offset)?.encode()));
         Self {
             index: target.key.partition,
             error_code: 0,
@@ -196,7 +197,7 @@ impl PartitionAnswer {
             no_records: None,
             stored_end: read.stored_end,
             cut_at,
-            gaps,
+            compacted,
         }
     }
 
