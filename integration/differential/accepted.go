@@ -3,6 +3,7 @@
 package main
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -64,13 +65,15 @@ var accepted = []rule{
 		kafka: "UNKNOWN_SERVER_ERROR", klamm: noError, diverges: true, when: func(m *mismatch) bool {
 			return m.inKlamm.child("Status").child("[2]").value == present
 		}},
+	{row: "a streams group with a missing source topic in a copartition group", field: "StreamsGroupHeartbeat.ErrorCode",
+		kafka: "UNKNOWN_SERVER_ERROR", klamm: noError, diverges: true, when: requestHas(`SourceTopics:\["a" "none"\].*CopartitionGroups:{{`)},
 	{row: "the lag of a share group that skips aborted records", field: `DescribeShareGroupOffsets.*Lag`, kafka: `\d+`, klamm: `\d+`,
 		when: func(m *mismatch) bool {
 			difference := number(m.kafka) - number(m.klamm)
 			return m.world.log.skipsAborted && max(difference, -difference) <= m.world.skippedOffsets()
 		}},
 	{row: "the start offset of a share partition", field: `DescribeShareGroupOffsets.*StartOffset`, when: func(m *mismatch) bool {
-		return m.world.log.skipsAborted && number(m.kafka) < number(m.klamm) && number(m.klamm) <= m.world.nextSharedRecord(number(m.kafka))
+		return m.world.log.skipsAborted && number(m.kafka) < number(m.klamm) && number(m.klamm) <= m.world.nextUnsettledRecord(number(m.kafka))
 	}},
 
 	// Administration.
@@ -102,6 +105,10 @@ var accepted = []rule{
 	{row: twoErrors, field: `Produce.*ErrorCode`, kafka: "UNKNOWN_TOPIC_OR_PARTITION", klamm: "INVALID_REQUIRED_ACKS"},
 	{row: twoErrors, field: `IncrementalAlterConfigs.*ErrorCode`, kafka: "INVALID_CONFIG", klamm: "INVALID_TOPIC_EXCEPTION",
 		when: requestHas("Op:[23]")},
+	{row: twoErrors, field: `.*AlterConfigs.*ErrorCode`, kafka: "INVALID_REQUEST", klamm: "INVALID_CONFIG",
+		when: requestHas(`ResourceType:16 .*} {Name:`)},
+	{row: twoErrors, field: `.*OffsetCommit.*ErrorCode`, kafka: "OFFSET_METADATA_TOO_LARGE|NONE", klamm: "STALE_MEMBER_EPOCH|ILLEGAL_GENERATION",
+		diverges: true, when: func(m *mismatch) bool { return slices.Contains(m.exchange.errors, "OFFSET_METADATA_TOO_LARGE") }},
 	{row: refusalFields, field: `DescribeUserSCRAMCredentials.Results|(AlterPartitionAssignments|ListPartitionReassignments|ElectLeaders).Topics`,
 		klamm: absent, when: func(m *mismatch) bool {
 			return m.exchange.answer.child("ErrorCode").value == "CLUSTER_AUTHORIZATION_FAILED"

@@ -12,7 +12,7 @@ import (
 // Types of acknowledgements.
 const accept, release, reject, renew = 1, 2, 3, 4
 
-const closingSession = -1
+const closingSession, deliveryLimit = -1, 5
 
 type shareMember struct {
 	membership
@@ -36,10 +36,12 @@ func (w *world) skippedOffsets() int64 {
 	return w.offsetAt(w.sharedPartition(), latest) - int64(len(w.consume(w.sharedPartition(), 0)))
 }
 
-// nextSharedRecord returns the offset of the first committed record from this one on, or the end of the log.
-func (w *world) nextSharedRecord(offset int64) int64 {
-	if records := w.consume(w.sharedPartition(), offset); len(records) > 0 {
-		return records[0].offset
+// nextUnsettledRecord returns the offset of the first committed record from this one on that is still to be delivered, or the end of the log.
+func (w *world) nextUnsettledRecord(offset int64) int64 {
+	for _, r := range w.consume(w.sharedPartition(), offset) {
+		if !w.log.isSettled[r.offset] {
+			return r.offset
+		}
 	}
 	return w.offsetAt(w.sharedPartition(), latest)
 }
@@ -132,6 +134,9 @@ func (w *world) shareFetch(m *shareMember, maxRecords int) {
 		for _, run := range topic.Partitions[0].AcquiredRecords {
 			for offset := run.FirstOffset; offset <= run.LastOffset; offset++ {
 				m.acquired = append(m.acquired, offset)
+				if m.group == w.name("g") {
+					w.log.isSettled[offset] = run.DeliveryCount == deliveryLimit
+				}
 			}
 		}
 	}
@@ -166,6 +171,11 @@ func (w *world) acknowledgements(m *shareMember, count int, choices ...int) (bat
 		types := make([]int, pick(w, 1, run))
 		for i := range types {
 			types[i] = pick(w, choices...)
+		}
+		for i, offset := range m.acquired[:run] {
+			if m.group == w.name("g") && types[i%len(types)] != release {
+				w.log.isSettled[offset] = true
+			}
 		}
 		batches = append(batches, fields{"FirstOffset": m.acquired[0], "LastOffset": m.acquired[run-1], "AcknowledgeTypes": types})
 		m.acquired, count = m.acquired[run:], count-run

@@ -124,7 +124,8 @@ pub fn incremental(
             ConfigOp::Delete => None,
             ConfigOp::Append(items) => {
                 let mut list = list_to_change(resource, current, name, "APPEND")?;
-                for item in items.split(',') {
+                // Java's `split` drops empty items at the end.
+                for item in items.trim_end_matches(',').split(',') {
                     if !list.iter().any(|existing| existing == item) {
                         list.push(item.to_owned());
                     }

@@ -19,6 +19,7 @@ fn changes_topic_values_like_kafka() {
         (&[("retention.ms", "5")], "retention.ms", ConfigOp::Delete, Ok(&[])),
         (&[], "retention.ms", ConfigOp::Delete, Ok(&[])),
         (&[], "cleanup.policy", append("compact"), Ok(&[("cleanup.policy", "delete,compact")])),
+        (&[], "cleanup.policy", append("compact,"), Ok(&[("cleanup.policy", "delete,compact")])),
         (&[], "cleanup.policy", append("delete"), Ok(&[("cleanup.policy", "delete")])),
         (
             &[("cleanup.policy", "delete,compact")],
