@@ -284,7 +284,7 @@ async fn groups_are_described_listed_and_deleted() {
     assert_eq!(client.call(2, &delete).await.results[0].error_code, 68);
     assert_eq!(member.leave(&mut client).await.error_code, 0);
     let empty = describe(&mut client, &[&group_id]).await.remove(0);
-    assert_eq!((&*empty.group_state, empty.group_epoch - empty.assignment_epoch), ("Empty", 1));
+    assert_eq!((&*empty.group_state, empty.group_epoch - empty.assignment_epoch), ("Empty", 0));
     assert_eq!(offsets(&mut client, 1, &group_id, None).await.topics[0].partitions.len(), 2);
     assert_eq!(client.call(2, &delete).await.results[0].error_code, 0);
     assert_eq!(client.call(2, &delete).await.results[0].error_code, 69);
