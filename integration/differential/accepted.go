@@ -46,6 +46,10 @@ var accepted = []rule{
 	{row: deletedOffsets, field: `ListOffsets.*\.(Offset|Timestamp|LeaderEpoch)`, when: func(m *mismatch) bool {
 		return m.logStart() > 0 && number(m.inKafka.child("Offset").value) < m.logStart() && m.isFoundInRemainingRecords()
 	}},
+	{row: "a batch that does not fit into a Fetch response", field: "Fetch.Topics.Partitions.Batches", kafka: absent, when: func(m *mismatch) bool {
+		limit := int(m.exchange.request.(*kmsg.FetchRequest).MaxBytes)
+		return m.exchange.hasPartialBatch && limit < 1<<20 && m.klammExchange.fetchedBytes <= limit
+	}},
 	{row: "the size of a partition", field: `DescribeLogDirs.*Size`, when: func(m *mismatch) bool {
 		return m.world.log.isRecompressed || m.logStart() > 0 && number(m.klamm) < number(m.kafka)
 	}},
@@ -65,8 +69,10 @@ var accepted = []rule{
 		kafka: "UNKNOWN_SERVER_ERROR", klamm: noError, diverges: true, when: func(m *mismatch) bool {
 			return m.inKlamm.child("Status").child("[2]").value == present
 		}},
-	{row: "a streams group with a missing source topic in a copartition group", field: "StreamsGroupHeartbeat.ErrorCode",
-		kafka: "UNKNOWN_SERVER_ERROR", klamm: noError, diverges: true, when: requestHas(`SourceTopics:\["a" "none"\].*CopartitionGroups:{{`)},
+	{row: "a streams group with a missing source topic", field: "StreamsGroupHeartbeat.ErrorCode",
+		kafka: "UNKNOWN_SERVER_ERROR", klamm: noError, diverges: true, when: func(m *mismatch) bool {
+			return m.inKlamm.child("Status").child("[1]").value == present
+		}},
 	{row: "the lag of a share group that skips aborted records", field: `DescribeShareGroupOffsets.*Lag`, kafka: `\d+`, klamm: `\d+`,
 		when: func(m *mismatch) bool {
 			difference := number(m.kafka) - number(m.klamm)

@@ -19,6 +19,8 @@ type mismatch struct {
 	// Kafka's side of the exchange, and what its clients know.
 	exchange *exchange
 	world    *world
+	// The other side.
+	klammExchange *exchange
 }
 
 func (w *world) mismatches(kafka, klamm *exchange) (found []mismatch) {
@@ -32,7 +34,7 @@ func (w *world) mismatches(kafka, klamm *exchange) (found []mismatch) {
 		if a.value != b.value && !isList(a) && !isList(b) {
 			field := slices.DeleteFunc(slices.Clone(path), func(name string) bool { return name[0] == '[' })
 			whole := strings.ReplaceAll(strings.Join(path, "."), ".[", "[")
-			found = append(found, mismatch{whole, strings.Join(field, "."), a.value, b.value, inKafka, inKlamm, kafka, w})
+			found = append(found, mismatch{whole, strings.Join(field, "."), a.value, b.value, inKafka, inKlamm, kafka, w, klamm})
 			return
 		}
 		// The other fields follow from the error code.
@@ -52,7 +54,15 @@ func (w *world) mismatches(kafka, klamm *exchange) (found []mismatch) {
 	if !kafka.answer.equals(&klamm.answer) {
 		walk(&kafka.answer, &klamm.answer, &kafka.answer, &klamm.answer)
 	}
-	return found
+	return slices.DeleteFunc(found, isTie)
+}
+
+var asksForLargest = requestHas("^ListOffsets .*Timestamp:-3 ")
+
+// isTie is true if the largest timestamp is from the broker's clock, which decides how many batches share it.
+func isTie(m mismatch) bool {
+	return m.field == "ListOffsets.Topics.Partitions.Offset" && asksForLargest(&m) &&
+		m.inKafka.child("Timestamp").value == "now" && m.inKlamm.child("Timestamp").value == "now"
 }
 
 func (n *node) equals(other *node) bool {

@@ -44,6 +44,20 @@ func (w *world) fetch() {
 		"MaxWaitMillis": mostly(w, 8, 0, 20), "MinBytes": pick(w, 0, 1, 1<<20)})
 }
 
+func (e *exchange) measure(response *kmsg.FetchResponse) {
+	const offsetAndLength = 12
+	wholeBytes := 0
+	for _, topic := range response.Topics {
+		for _, p := range topic.Partitions {
+			e.fetchedBytes += len(p.RecordBatches)
+			for _, b := range decodeBatches(p.RecordBatches) {
+				wholeBytes += offsetAndLength + int(b.Length)
+			}
+		}
+	}
+	e.hasPartialBatch = wholeBytes < e.fetchedBytes
+}
+
 func (w *world) fetchInSession() {
 	s := &w.session
 	if version, isolation := w.versionIn(kmsg.Fetch, 7, newest), w.between(0, 1); w.oneIn(25) || s.id == 0 {

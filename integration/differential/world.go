@@ -31,6 +31,9 @@ type exchange struct {
 	earlierOffset string
 	// The batch was refused once, and sent again.
 	wasDeferred bool
+	// The records of a Fetch response.
+	fetchedBytes    int
+	hasPartialBatch bool
 }
 
 func (e *exchange) key() kmsg.Key   { return kmsg.Key(e.request.Key()) }
@@ -137,6 +140,9 @@ func (w *world) record(request kmsg.Request, response kmsg.Response) kmsg.Respon
 	e := &exchange{request: request, answer: node{name: kmsg.NameForKey(request.Key()), value: noResponse}}
 	if w.exchanges = append(w.exchanges, e); response == nil {
 		return request.ResponseKind()
+	}
+	if fetched, isFetch := response.(*kmsg.FetchResponse); isFetch {
+		e.measure(fetched)
 	}
 	w.narrow(response)
 	e.answer = w.normalize(e.answer.name, reflect.ValueOf(response))
