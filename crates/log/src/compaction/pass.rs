@@ -201,7 +201,7 @@ impl Pass {
         self.stats.indexed_bytes += bytes as u64;
         self.phase = if is_over {
             self.stats.utilization = map.utilization();
-            Phase::Rewrite(Box::new(self.start_rewrite(map)?))
+            Phase::Rewrite(Box::new(self.start_rewrite(map, &transactions)?))
         } else {
             Phase::Index { last_read, map, transactions }
         };
@@ -209,9 +209,9 @@ impl Pass {
     }
 
     /// Starts to rewrite the log when all keys are known.
-    fn start_rewrite(&self, map: OffsetMap) -> Result<Rewrite, StorageError> {
+    fn start_rewrite(&self, map: OffsetMap, indexed: &Transactions) -> Result<Rewrite, StorageError> {
         let upper_bound = self.range.first_uncleanable;
-        Rewrite::new(self.partition(), map, self.start..upper_bound, self.settings.output)
+        Rewrite::new(self.partition(), map, indexed, self.start..upper_bound, self.settings.output)
     }
 
     fn rewrite(&mut self, mut rewrite: Box<Rewrite>) -> Result<Step, StorageError> {

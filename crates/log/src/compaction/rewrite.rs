@@ -63,6 +63,8 @@ pub(super) struct Rewrite {
     seen_to: Offset,
     /// End of the last batch that lost an expired tombstone or marker.
     purged_to: Offset,
+    /// End of the records and markers on which the removals rely.
+    replaced_to: Offset,
     is_over: bool,
     /// Timestamp up to which the time index was processed.
     index_from: TimestampMs,
@@ -73,12 +75,14 @@ impl Rewrite {
     pub(super) fn new(
         partition: &Partition,
         map: OffsetMap,
+        indexed: &Transactions,
         Range { start, end: upper_bound }: Range<Offset>,
         bounds: OutputBounds,
     ) -> Result<Self, StorageError> {
         let config = partition.log_config();
         let clean_to = map.latest_offset() + 1;
         let inner = partition.inner.lock();
+        let replaced_to = if indexed.awaits_marker() { inner.high_watermark } else { clean_to };
         let ends = inner.closed.iter().skip(1).chain(std::iter::once(&inner.active));
         let segments = inner.closed.iter().zip(ends.map(|segment| segment.base_offset));
         let segments: Vec<(Segment, Offset)> = segments
@@ -109,6 +113,7 @@ impl Rewrite {
             read_to: start,
             seen_to: start,
             purged_to: 0,
+            replaced_to,
             is_over: false,
             index_from: TimestampMs::MIN,
             output: Output::new(partition.id(), bounds),
@@ -235,7 +240,7 @@ impl Rewrite {
             return Err(refusal);
         }
         self.count_segments(&mut inner, partition.id(), &mut ops);
-        partition.put_gaps(inner.gaps.cleaned(self.purged_to, self.clean_to), &mut inner, &mut ops);
+        partition.put_gaps(inner.gaps.cleaned(self.purged_to, self.replaced_to), &mut inner, &mut ops);
         if self.is_over {
             inner.cleaned_to = Some(self.clean_to);
             let key = Key::CleanerCheckpoint { partition: partition.id() };

@@ -69,6 +69,11 @@ impl Transactions {
         })
     }
 
+    /// True if the marker of a transaction with observed data is still to come.
+    pub(super) fn awaits_marker(&self) -> bool {
+        !self.committed.is_empty() || !self.aborted.is_empty()
+    }
+
     fn start_up_to(&mut self, offset: Offset) {
         while let Some(next) = self.coming.pop_front_if(|next| next.first_offset <= offset) {
             self.aborted.entry(next.producer_id).or_insert((next, false));

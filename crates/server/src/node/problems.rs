@@ -218,7 +218,7 @@ fn of_flaws(broker: &BrokerHandles, sees: Sees<'_>, problems: &mut Vec<Finding>)
     if !stale.is_empty() {
         problems.push(Kind::StaleReplicas.found(
             format!("Compacted replicas may lack tombstones or values, and stay out of sync until they are copied again: {stale}."),
-            "That needs a running leader, and disk space for a second copy. The node logs why a copy fails.",
+            "That needs a running leader, and disk space for a second copy; without that, reassign the partition away from the node and back. The node logs why a copy fails.",
         ));
     }
 }

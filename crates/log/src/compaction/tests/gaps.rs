@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::compaction::gaps::Gaps;
-use crate::{Compacted, FollowerAssignment, LeaderResponse};
+use crate::{Compacted, FollowerAssignment, LeaderResponse, Marker, Origin};
+use klamm_protocol::batch::TRANSACTIONAL;
 
 async fn roll_and_clean(world: &World, partition: &Arc<Partition>) {
     for _ in 0..8 {
@@ -42,6 +43,29 @@ async fn a_truncation_makes_a_log_stale_if_it_leaves_a_key_without_its_value() {
         world.reopen();
         assert_eq!(world.partition_with(compacted).flaws().is_stale, has_lost_key, "{end}");
     }
+}
+
+#[tokio::test]
+async fn a_log_is_stale_if_it_loses_the_commit_of_a_value_that_replaced_another() {
+    let world = World::new();
+    let partition = world.partition_with(compacted);
+    put(&partition, NOW_MS, "a").await;
+    let batch = BatchBuilder::new().attributes(TRANSACTIONAL).producer(1, 0, 0);
+    let batch = batch.record(NOW_MS, Some(b"a"), Some(&[0; 300])).build();
+    partition.append(batch, Origin::Internal, Ops::new()).unwrap().await.unwrap();
+    let commit = Marker {
+        producer_id: 1,
+        producer_epoch: 0,
+        coordinator_epoch: 0,
+        is_commit: true,
+        transaction_version: 1,
+    };
+    partition.append_marker(&commit, Origin::Internal, Ops::new()).unwrap().await.unwrap();
+    world.logs().clean_now().await;
+    assert_eq!(partition.inner.lock().cleaned_to, Some(2));
+    follow(&partition, 1);
+    partition.truncate_to(2).unwrap();
+    assert!(partition.flaws().is_stale);
 }
 
 fn follow(partition: &Partition, leader_epoch: i32) {

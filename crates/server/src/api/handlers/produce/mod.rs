@@ -98,7 +98,7 @@ fn admit_all(writer: &Writer<'_>, request: ProduceRequest) -> (ProduceResponse, 
     let (mut response, mut outcomes) = (ProduceResponse::default(), Vec::new());
     for (position, topic) in request.topic_data.into_iter().enumerate() {
         let named = if has_ids { TopicRef::Id(topic.topic_id) } else { TopicRef::Name(&topic.name) };
-        // The errors have Kafka's precedence.
+        // The errors have Kafka's precedence, except that it reports an unknown partition before invalid acks.
         let found = transaction
             .and(context.topic(&image, named, Operation::Write))
             .and_then(|found| acks.and(Ok(found)));
