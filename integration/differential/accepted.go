@@ -34,6 +34,13 @@ var accepted = []rule{
 		when: func(m *mismatch) bool {
 			return m.world.hasRestarted && m.inKlamm.child("BaseOffset").value == m.exchange.earlierOffset
 		}},
+	{row: "a retry after a clean restart", field: `Produce.*LogAppendTime`, kafka: "now", when: func(m *mismatch) bool {
+		return m.world.hasRestarted && m.inKlamm.child("BaseOffset").value == m.exchange.earlierOffset
+	}},
+	{row: "a restart after all records of a partition were deleted", field: `DescribeProducers.*ActiveProducers`, kafka: absent, diverges: true,
+		when: func(m *mismatch) bool {
+			return m.world.hasRestarted && m.logStart() == m.world.offsetAt(m.partition(), latest)
+		}},
 	{row: "a timestamp below -1 in a batch that the broker compresses", field: `Produce.*ErrorCode`,
 		kafka: "UNKNOWN_SERVER_ERROR", klamm: "INVALID_TIMESTAMP", when: requestHas(`times=-5`)},
 	{row: abortable, field: `(Produce|TxnOffsetCommit).*ErrorCode`, kafka: "TRANSACTION_ABORTABLE", klamm: "INVALID_TXN_STATE",
@@ -54,7 +61,7 @@ var accepted = []rule{
 		return m.world.log.isRecompressed || m.logStart() > 0 && number(m.klamm) < number(m.kafka)
 	}},
 	{row: "a fetch session across the recreation of a topic", field: `Fetch.*Partitions.ErrorCode`,
-		kafka: "INCONSISTENT_TOPIC_ID", klamm: "UNKNOWN_TOPIC_ID"},
+		kafka: "INCONSISTENT_TOPIC_ID|UNKNOWN_TOPIC_OR_PARTITION", klamm: "UNKNOWN_TOPIC_ID", when: requestHas("SessionID:")},
 
 	// Groups.
 	{row: "a group without members and offsets", field: "ListGroups.Groups", klamm: absent, diverges: true, when: func(m *mismatch) bool {

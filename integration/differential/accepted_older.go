@@ -22,6 +22,8 @@ var acceptedForOlderReleases = []rule{
 		when: within("message.downconversion.enable", "message.format.version", "message.timestamp.difference.max.ms")},
 	{row: olderKeys, before: "4.0", field: describedConfigs + ".ConfigSynonyms.Value", when: within("log.message.timestamp.after.max.ms'")},
 	{row: "the oldest versions", before: "4.0", field: "ApiVersions.ApiKeys.MinVersion", kafka: "0", when: within("1", "27")},
+	{row: "Fetch before version 10 from a topic with `compression.type=zstd`", before: "4.0", field: `Fetch.*Partitions.ErrorCode`,
+		kafka: "UNSUPPORTED_COMPRESSION_TYPE", diverges: true, when: requestHas(`^Fetch v\d `)},
 	{row: "a refused UpdateFeatures", before: "4.0", field: "UpdateFeatures.ErrorCode", kafka: noError, klamm: "INVALID_UPDATE_VERSION",
 		when: func(m *mismatch) bool { return !m.exchange.succeeded() }},
 

@@ -20,6 +20,8 @@ type classicMember struct {
 	unanswered kmsg.Request
 	followers  []string
 	owned      list
+	// The member has an id, and has not joined with it yet.
+	isPending bool
 }
 
 func (w *world) setUpClassicMembers() {
@@ -45,7 +47,7 @@ func (w *world) mixedClassicRequest() {
 
 func (w *world) actAs(m *classicMember) {
 	key := mostly(w, 4, m.next, kmsg.JoinGroup, kmsg.JoinGroup, kmsg.SyncGroup, kmsg.Heartbeat, kmsg.LeaveGroup)
-	if m.unanswered != nil && key != kmsg.LeaveGroup {
+	if m.unanswered != nil && key != kmsg.LeaveGroup || isKafka3() && m.isPending && key == kmsg.LeaveGroup {
 		key = kmsg.Heartbeat
 	}
 	f := fields{"Group": w.name("g"), "MemberID": m.id, "InstanceID": m.instance}
@@ -162,13 +164,14 @@ func (w *world) takeAnswer(m *classicMember) {
 	case *kmsg.JoinGroupResponse:
 		switch {
 		case w.succeeded():
+			m.isPending = false
 			m.id, m.epoch, m.next, m.followers = response.MemberID, response.Generation, kmsg.SyncGroup, nil
 			for _, follower := range response.Members {
 				m.followers = append(m.followers, follower.MemberID)
 			}
 			slices.SortFunc(m.followers, func(a, b string) int { return strings.Compare(w.text("MemberID", a), w.text("MemberID", b)) })
 		case w.failedWith("MEMBER_ID_REQUIRED"):
-			m.id = response.MemberID
+			m.id, m.isPending = response.MemberID, true
 		case w.failedWith("UNKNOWN_MEMBER_ID", "FENCED_INSTANCE_ID"):
 			m.id = ""
 		}

@@ -58,6 +58,10 @@ func (w *world) commitInTransaction() {
 		w.do(kmsg.AddOffsetsToTxn, f)
 	}
 	w.doAt(kmsg.TxnOffsetCommit, w.transactionVersion(p, kmsg.TxnOffsetCommit), w.someCommit().with(f))
+	if isKafka3() && w.willRestart {
+		// It would restore pending offsets that were deleted, and expire offsets in spite of pending ones.
+		w.complete(p, p.identity().with(fields{"Commit": w.oneIn(2)}))
+	}
 }
 
 func (w *world) fetchOffsets() {
@@ -87,7 +91,7 @@ func (w *world) deleteGroup() {
 
 // keepGroup commits an offset that no step deletes. Kafka 3 removes empty groups without offsets whenever any topic is deleted.
 func (w *world) keepGroup(group string) {
-	w.ask(kmsg.OffsetCommit, fields{"Group": group, "Topics": partition{w.name("kept"), 0}.with(fields{})})
+	w.awaitSuccess(kmsg.OffsetCommit, fields{"Group": group, "Topics": partition{w.name("kept"), 0}.with(fields{})})
 }
 
 func (w *world) describeGroup() {
