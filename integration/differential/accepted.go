@@ -80,6 +80,8 @@ var accepted = []rule{
 		kafka: "UNKNOWN_SERVER_ERROR", klamm: noError, diverges: true, when: func(m *mismatch) bool {
 			return m.inKlamm.child("Status").child("[1]").value == present
 		}},
+	{row: "the first member of a streams group that only had offsets", field: "StreamsGroupHeartbeat.EndpointInformationEpoch",
+		kafka: "1", klamm: "0", diverges: true, when: func(m *mismatch) bool { return m.inKafka.child("MemberEpoch").value == "2" }},
 	{row: "the lag of a share group that skips aborted records", field: `DescribeShareGroupOffsets.*Lag`, kafka: `\d+`, klamm: `\d+`,
 		when: func(m *mismatch) bool {
 			difference := number(m.kafka) - number(m.klamm)

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -99,7 +100,9 @@ func (w *world) someResource() (fields, []string) {
 func (w *world) alterConfigs() {
 	resource, keys := w.someResource()
 	key, entries := mostly(w, 5, kmsg.IncrementalAlterConfigs, kmsg.AlterConfigs), w.someConfigs(keys, mostly(w, 4, 1, 2))
-	isTrial := !w.oneIn(3)
+	// Kafka accepts a group's number with spaces, and then does not list the group.
+	hasSpaces := slices.ContainsFunc(entries, func(entry fields) bool { return entry["Value"] == " 60000 " })
+	isTrial := !w.oneIn(3) || hasSpaces && resource["ResourceType"] == groupResource
 	if key == kmsg.IncrementalAlterConfigs {
 		for _, entry := range entries {
 			operation := mostly(w, 3, kmsg.IncrementalAlterConfigOpSet,
