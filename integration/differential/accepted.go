@@ -130,7 +130,7 @@ var accepted = []rule{
 		}},
 	{row: refusalFields, field: `(Renew|Expire)DelegationToken.ExpiryTimestamp`, kafka: "0", klamm: "-1", when: isRefused},
 	{row: refusalFields, field: `Produce.*LogStartOffset|ListTransactions.UnknownStateFilters`, kafka: "-1|null", when: isRefused},
-	{row: refusalFields, field: "DescribeTopicPartitions.Topics|AlterUserSCRAMCredentials.Results", when: func(m *mismatch) bool {
+	{row: refusalFields, field: "(DescribeTopicPartitions|DeleteTopics).Topics|AlterUserSCRAMCredentials.Results", when: func(m *mismatch) bool {
 		return strings.HasSuffix(m.path, "']") && !m.exchange.succeeded()
 	}},
 }
