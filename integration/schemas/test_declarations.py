@@ -28,7 +28,7 @@ VERSIONED_BY_TYPE = {"OffsetCommitKey", "GroupMetadataKey"}
 
 # Intended differences. One that no longer occurs fails the test too.
 ACCEPTED = {
-    # A node that joins by itself can still ask a leader that has only version 0.
+    # A node that joins automatically can still ask a leader that has only version 0.
     "AddRaftVoterRequest.ack_when_committed: ignorable is True, in Kafka False",
     # The handler always sets the field, and the default is part of the released Rust API.
     "AddRaftVoterResponse.error_message: default is None, in Kafka ''",
