@@ -47,6 +47,9 @@ pub struct ReplicaFetch {
     pub last_fetched_epoch: LeaderEpoch,
 }
 
+/// A fetch, and the [`Partition::partial_from`] of its sender.
+type RefusedFetch = (ReplicaFetch, Option<Offset>);
+
 /// State of a follower.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Follower {
@@ -55,7 +58,7 @@ pub struct Follower {
     /// High watermark of the leader's last response.
     pub high_watermark: Offset,
     /// Last fetch of each replica while this node is elected but has not recovered; empty otherwise.
-    refused: BTreeMap<NodeId, Option<ReplicaFetch>>,
+    refused: BTreeMap<NodeId, Option<RefusedFetch>>,
 }
 
 /// Role of this node for a partition.
@@ -91,7 +94,7 @@ impl Role {
     }
 
     /// Fetches of the replicas, if this node awaits its recovery.
-    fn refused(&self) -> Option<&BTreeMap<NodeId, Option<ReplicaFetch>>> {
+    fn refused(&self) -> Option<&BTreeMap<NodeId, Option<RefusedFetch>>> {
         match self {
             Self::Follower(follower) => Some(&follower.refused).filter(|refused| !refused.is_empty()),
             Self::Leader(_) | Self::Quorum { .. } | Self::Offline => None,
@@ -255,6 +258,12 @@ impl Partition {
 
     /// Returns the last fetch of each replica since [`Self::await_recovery`]. It tells where that replica's log ends.
     pub fn refused_fetches(&self) -> Vec<ReplicaFetch> {
+        self.refused_logs().into_iter().map(|(fetch, _)| fetch).collect()
+    }
+
+    /// [`Self::refused_fetches`], each with the [`Self::partial_from`] of its sender.
+    #[doc(hidden)]
+    pub fn refused_logs(&self) -> Vec<RefusedFetch> {
         let inner = self.inner.lock();
         inner.role.refused().into_iter().flat_map(BTreeMap::values).flatten().copied().collect()
     }
@@ -367,12 +376,22 @@ impl Partition {
         self: &Arc<Self>,
         fetch: &ReplicaFetch,
     ) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
+        self.note_fetch(fetch, None)
+    }
+
+    /// [`Self::replica_fetch`], with the [`Self::partial_from`] of the follower.
+    #[doc(hidden)]
+    pub fn note_fetch(
+        self: &Arc<Self>,
+        fetch: &ReplicaFetch,
+        partial_from: Option<Offset>,
+    ) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
         let mut inner = self.inner.lock();
         compare_epochs(fetch.current_leader_epoch, inner.leader_epoch)?;
         if let Role::Follower(follower) = &mut inner.role
             && let Some(last) = follower.refused.get_mut(&fetch.replica)
         {
-            *last = Some(*fetch);
+            *last = Some((*fetch, partial_from));
         }
         let brokers = self.shared.brokers.load();
         let Inner { high_watermark, log_start, log_end, stored_end, .. } = *inner;

@@ -362,6 +362,7 @@ impl Fetcher {
                         log_start_offset: log.offsets().log_start,
                         current_leader_epoch: from.current_leader_epoch,
                         last_fetched_epoch: from.last_fetched_epoch,
+                        partial_from: log.partial_from(),
                         partition_max_bytes: environment.config.replica_fetch_max_bytes,
                     };
                     state.session.set(key, partition);

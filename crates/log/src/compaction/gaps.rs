@@ -13,24 +13,42 @@ pub(crate) struct Gaps {
     pub purged_to: Offset,
     /// Records were removed in favour of later ones below this offset.
     pub replaced_to: Offset,
+    /// While the log ends below `replaced_to`: its end when it last had a value for every key.
+    pub complete_to: Offset,
 }
 
 impl Gaps {
     fn encode(self) -> Bytes {
-        [self.purged_to, self.replaced_to].map(Offset::to_be_bytes).concat().into()
+        [self.purged_to, self.replaced_to, self.complete_to].map(Offset::to_be_bytes).concat().into()
     }
 
     pub fn decode(mut note: &[u8]) -> Option<Self> {
-        Some(Self { purged_to: note.try_get_i64().ok()?, replaced_to: note.try_get_i64().ok()? })
+        let mut next = || note.try_get_i64().ok();
+        Some(Self { purged_to: next()?, replaced_to: next()?, complete_to: next().unwrap_or(0) })
     }
 
     pub fn cleaned(self, purged_to: Offset, replaced_to: Offset) -> Self {
-        Self { purged_to: self.purged_to.max(purged_to), replaced_to: self.replaced_to.max(replaced_to) }
+        Self {
+            purged_to: self.purged_to.max(purged_to),
+            replaced_to: self.replaced_to.max(replaced_to),
+            ..self
+        }
+    }
+
+    /// Adds the gaps of a leader whose records are appended at `end`.
+    pub fn fetched(self, leader: Self, end: Offset) -> Self {
+        let complete_to =
+            if (self.replaced_to..leader.replaced_to).contains(&end) { end } else { self.complete_to };
+        Self { complete_to, ..self.cleaned(leader.purged_to, leader.replaced_to) }
     }
 
     /// Forgets the offsets that other records may get.
     pub fn below(self, end: Offset) -> Self {
-        Self { purged_to: self.purged_to.min(end), replaced_to: self.replaced_to.min(end) }
+        Self {
+            purged_to: self.purged_to.min(end),
+            replaced_to: self.replaced_to.min(end),
+            complete_to: self.complete_to.min(end),
+        }
     }
 }
 
@@ -45,7 +63,9 @@ pub struct Compacted {
 
 impl Compacted {
     pub fn encode(&self) -> Bytes {
-        let mut field = BytesMut::from(self.gaps.encode());
+        let mut field = BytesMut::new();
+        field.put_i64(self.gaps.purged_to);
+        field.put_i64(self.gaps.replaced_to);
         for (epoch, start) in &self.epochs {
             field.put_i32(*epoch);
             field.put_i64(*start);
@@ -78,9 +98,20 @@ impl Partition {
         Some(Compacted { gaps, epochs: epochs.copied().collect() })
     }
 
+    /// If this log has fetched only some of its leader's compacted records, returns the end that it had before. From
+    /// there on, it lacks the keys that are written again beyond its end.
+    #[doc(hidden)]
+    pub fn partial_from(&self) -> Option<Offset> {
+        let inner = self.inner.lock();
+        (inner.log_end < inner.gaps.replaced_to).then(|| inner.gaps.complete_to.max(inner.log_start))
+    }
+
     /// True if the leader has removed tombstones that this log has not fetched, after it sent some of its records.
     #[doc(hidden)]
     pub fn misses_tombstones(&self, leader: &Compacted) -> bool {
+        if leader.gaps.purged_to == 0 {
+            return false;
+        }
         let inner = self.inner.lock();
         inner.log_start < inner.log_end && inner.log_end.max(inner.gaps.purged_to) < leader.gaps.purged_to
     }

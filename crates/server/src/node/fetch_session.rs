@@ -51,6 +51,8 @@ pub(crate) struct PartitionRequest {
     pub(crate) last_fetched_epoch: LeaderEpoch,
     /// Log start offset of a follower; -1 if unknown.
     pub(crate) log_start: Offset,
+    /// [`Partition::partial_from`] of a follower.
+    pub(crate) partial_from: Option<Offset>,
 }
 
 impl PartitionRequest {
@@ -644,6 +646,7 @@ mod tests {
                 bytes_max: 100,
                 current_leader_epoch: -1,
                 last_fetched_epoch: -1,
+                partial_from: None,
                 log_start: -1,
             },
         )

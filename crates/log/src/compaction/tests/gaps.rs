@@ -73,7 +73,7 @@ fn follow(partition: &Partition, leader_epoch: i32) {
 }
 
 fn purged(purged_to: Offset) -> Compacted {
-    Compacted { gaps: Gaps { purged_to, replaced_to: 7 }, epochs: Vec::new() }
+    Compacted { gaps: Gaps { purged_to, replaced_to: 7, complete_to: 0 }, epochs: Vec::new() }
 }
 
 /// Returns a restarted replica that has fetched one record of epoch 3.
@@ -112,6 +112,15 @@ async fn a_fetched_gap_needs_the_records_that_caused_it() {
         follow(&partition, 5);
         partition.truncate_to(end).unwrap();
         assert_eq!(partition.flaws().is_stale, is_stale, "{end}");
+    }
+}
+
+#[tokio::test]
+async fn a_log_is_partial_until_it_has_fetched_the_compacted_part() {
+    let mut world = World::new();
+    assert_eq!(follower(&mut world, 1, &Compacted::default()).await.partial_from(), None);
+    for (offset, expected) in [(3, Some(2)), (5, Some(2)), (6, None)] {
+        assert_eq!(follower(&mut world, offset, &purged(0)).await.partial_from(), expected, "{offset}");
     }
 }
 
