@@ -14,14 +14,18 @@ pub fn combine(known: &[StateBatch], new: &[StateBatch], start_offset: Offset) -
     let both = known.iter().chain(new).filter(|batch| batch.first_offset <= batch.last_offset);
     let mut remaining: BTreeSet<StateBatch> =
         both.filter_map(|batch| cut_at_start(*batch, start_offset)).collect();
-    let mut combined = Vec::with_capacity(remaining.len());
+    let mut combined: Vec<StateBatch> = Vec::with_capacity(remaining.len());
     while let Some(first) = remaining.pop_first() {
         match remaining.first().copied().filter(|second| touches(&first, second)) {
             Some(second) => {
                 remaining.remove(&second);
                 remaining.extend(merge(first, second).into_iter().flatten());
             }
-            None => combined.push(first),
+            // A merge may have given this batch the state of the one before.
+            None => match combined.last_mut().filter(|before| touches(before, &first)) {
+                Some(before) => before.last_offset = first.last_offset,
+                None => combined.push(first),
+            },
         }
     }
     combined
