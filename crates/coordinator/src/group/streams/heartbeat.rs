@@ -162,6 +162,7 @@ impl StreamsUpdate<'_> {
         let joins = request.member_epoch == 0;
         let was_empty = self.group.members.is_empty();
         let member_id = &request.member_id;
+        let before = request.process_id.is_some().then(|| StreamsGroup::clone(&self.group));
         let member = self.member_or_new(request)?;
         let changed = self.update_member(&member, request);
         let topology = self.update_topology(request.topology.as_ref())?;
@@ -173,7 +174,7 @@ impl StreamsUpdate<'_> {
             self.wait_for_first_members();
         }
         statuses.extend(self.assign_if_due());
-        let after = self.reconcile(member_id, request.owned.as_ref())?;
+        let after = self.reconcile(member_id, request.owned.as_ref(), before.as_ref())?;
         self.touch(member_id);
         if request.shutdown_application {
             self.request_shutdown(member_id);

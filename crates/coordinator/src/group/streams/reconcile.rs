@@ -13,9 +13,11 @@ use klamm_base::error::{ApiError, ErrorCode};
 
 /// Input for the next assignment.
 struct Reconciliation<'a> {
+    /// Tells which processes have a task.
     group: &'a StreamsGroup,
     member: &'a StreamsMember,
     target: &'a Tasks,
+    target_epoch: i32,
     /// Tasks that the member reports as owned; `None` if it reports none.
     owned: Option<&'a Tasks>,
 }
@@ -24,11 +26,13 @@ struct Reconciliation<'a> {
 struct Fenced;
 
 impl StreamsUpdate<'_> {
-    /// Moves a member towards its target assignment.
+    /// Moves a member towards its target assignment. `before` is the group before a heartbeat that may have moved the
+    /// member to another process: the tasks that it had still count for the old one.
     pub(super) fn reconcile(
         &mut self,
         member_id: &Arc<str>,
         owned: Option<&Tasks>,
+        before: Option<&StreamsGroup>,
     ) -> Result<Arc<StreamsMember>, ApiError> {
         let unknown = || ApiError::new(ErrorCode::UnknownMemberId);
         let member = self.group.members.get(member_id).cloned().ok_or_else(unknown)?;
@@ -36,7 +40,8 @@ impl StreamsUpdate<'_> {
             return Ok(member);
         }
         let target = self.group.target.of(member_id);
-        let next = Reconciliation { group: &self.group, member: &member, target: &target, owned }.next();
+        let (group, target_epoch) = (before.unwrap_or(&self.group), self.group.target.epoch);
+        let next = Reconciliation { group, member: &member, target: &target, target_epoch, owned }.next();
         let Ok(next) = next else {
             let text = "Unknown member state. The member must give up its tasks and rejoin.";
             return refused(ErrorCode::FencedMemberEpoch, text);
@@ -61,12 +66,12 @@ impl Reconciliation<'_> {
     fn next(&self) -> Result<CurrentAssignment, Fenced> {
         let current = &self.member.current;
         match current.state {
-            MemberState::Stable if current.epoch == self.group.target.epoch => Ok(current.clone()),
+            MemberState::Stable if current.epoch == self.target_epoch => Ok(current.clone()),
             MemberState::UnrevokedTasks if self.still_owns(&current.revoking) => Ok(current.clone()),
             MemberState::UnrevokedTasks => Ok(self.advance(current.epoch.saturating_add(1))),
             MemberState::Stable | MemberState::UnreleasedTasks => Ok(self.advance(current.epoch)),
             MemberState::Unknown if self.owned.is_some_and(Tasks::is_empty) => {
-                Ok(self.advance(self.group.target.epoch))
+                Ok(self.advance(self.target_epoch))
             }
             MemberState::Unknown => Err(Fenced),
         }
@@ -97,7 +102,7 @@ impl Reconciliation<'_> {
     /// role changes within the member stays where its state is.
     fn advance(&self, epoch: i32) -> CurrentAssignment {
         let (mine, target) = (&*self.member.current.assigned, self.target);
-        let target_epoch = self.group.target.epoch;
+        let target_epoch = self.target_epoch;
         let (mut kept, mut revoking) = (AssignedTasks::default(), AssignedTasks::default());
         for (id, tasks) in &mine.active {
             let target = target.active.get(id);
