@@ -233,7 +233,11 @@ impl ShareUpdate<'_> {
         }
         let start_offsets = missing
             .iter()
-            .map(|(id, topic)| (*id, topic.partitions.iter().map(|partition| (*partition, -1)).collect()))
+            .map(|(id, topic)| {
+                // In a partition that was added to the topic, `latest` would skip the first records.
+                let start = if self.group.state_partitions.initialized.contains_key(id) { 0 } else { -1 };
+                (*id, topic.partitions.iter().map(|partition| (*partition, start)).collect())
+            })
             .collect();
         self.start_initialization(missing);
         Some(InitializeState { state_epoch: self.group.epoch, start_offsets })
