@@ -90,6 +90,10 @@ var accepted = []rule{
 	{row: "the start offset of a share partition", field: `DescribeShareGroupOffsets.*StartOffset`, when: func(m *mismatch) bool {
 		return m.world.log.skipsAborted && number(m.kafka) < number(m.klamm) && number(m.klamm) <= m.world.nextUnsettledRecord(number(m.kafka))
 	}},
+	{row: "AlterShareGroupOffsets for only missing partitions of a topic", field: `DescribeShareGroupOffsets.*\.(StartOffset|Lag)`, klamm: "-1",
+		when: func(m *mismatch) bool {
+			return m.world.log.hasRefusedReset && m.inKafka.child("StartOffset").value == "0" && m.inKlamm.child("StartOffset").value == "-1"
+		}},
 
 	// Administration.
 	{row: combinedNode, field: "ApiVersions.ApiKeys", kafka: absent,

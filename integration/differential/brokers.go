@@ -106,6 +106,7 @@ func (p *pair) reset() {
 	}
 	p.versions, p.isExpiring = commonVersions(&p.kafka, &p.klamm), false
 	p.administer((*world).awaitCoordinators)
+	p.administer((*world).keepMechanisms)
 }
 
 // restart always shuts Kafka down cleanly, so that it shows what klamm must not lose.

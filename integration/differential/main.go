@@ -11,6 +11,9 @@ import (
 	"os"
 	"os/signal"
 	"runtime/debug"
+	"slices"
+	"strconv"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -20,8 +23,8 @@ const seedsPerRound = 1000
 
 var (
 	kafkaVersion = flag.String("kafka-version", newestRelease, "release of Apache Kafka, such as 3.9 or 3.9.1")
-	firstSeed    = flag.Int64("seed", time.Now().Unix()*seedsPerRound, "first seed")
-	seedCount    = flag.Int64("seeds", math.MaxInt32, "number of seeds")
+	givenSeeds   = flag.String("seed", fmt.Sprint(time.Now().Unix()*seedsPerRound), "first seed, or all seeds separated by commas")
+	seedCount    = flag.Int64("seeds", math.MaxInt32, "number of seeds, unless -seed lists them")
 	minutes      = flag.Float64("minutes", 10, "stop taking new seeds after this time")
 	onlyProfiles = flag.String("profiles", "", "play only the seeds of these profiles, separated by commas")
 	restarts     = flag.Bool("restarts", true, "play the steps that restart the brokers")
@@ -65,14 +68,17 @@ func run(brokers *pair) int {
 		fail("KLAMM_BIN must name the binary to test, -jobs must be positive, and all arguments must be options; see -help")
 	}
 	checkRules()
-	selected, totals := selectedProfiles(), newSummary()
+	selected, rounds, totals := selectedProfiles(), selectedSeeds(), newSummary()
 	brokers.prepare()
-	fmt.Printf("Comparing klamm with Apache Kafka %s from seed %d on.\n", kafkaRelease(), *firstSeed)
-	deadline, end := time.Now().Add(time.Duration(*minutes*float64(time.Minute))), *firstSeed+*seedCount
-	for from := *firstSeed; from < end && time.Now().Before(deadline) && totals.failures == 0; from += seedsPerRound {
+	fmt.Printf("Comparing klamm with Apache Kafka %s, starting with seed %s.\n", kafkaRelease(), *givenSeeds)
+	deadline := time.Now().Add(time.Duration(*minutes * float64(time.Minute)))
+	for seeds := range rounds {
+		if !time.Now().Before(deadline) || totals.failures > 0 {
+			break
+		}
 		var suspects []*outcome
 		brokers.reset()
-		brokers.playAll(sequences(from, min(from+seedsPerRound, end), selected, deadline), func(o *outcome) {
+		brokers.playAll(sequences(seeds, selected, deadline), func(o *outcome) {
 			if totals.add(o); o.difference != nil {
 				suspects = append(suspects, o)
 			}
@@ -89,11 +95,40 @@ func run(brokers *pair) int {
 	return 0
 }
 
+// selectedSeeds yields the seeds of each round.
+func selectedSeeds() iter.Seq[[]int64] {
+	var listed []int64
+	for text := range strings.SplitSeq(*givenSeeds, ",") {
+		seed, err := strconv.ParseInt(text, 10, 64)
+		if err != nil {
+			fail("-seed takes numbers separated by commas, not %q", *givenSeeds)
+		}
+		listed = append(listed, seed)
+	}
+	if len(listed) > 1 {
+		return slices.Chunk(listed, seedsPerRound)
+	}
+	return func(yield func([]int64) bool) {
+		for done := int64(0); done < *seedCount; done += seedsPerRound {
+			var round []int64
+			for i := range min(seedsPerRound, *seedCount-done) {
+				round = append(round, listed[0]+done+i)
+			}
+			if !yield(round) {
+				return
+			}
+		}
+	}
+}
+
 // sequences yields those with restarts last, because their topics burden the brokers until all others have ended.
-func sequences(from, to int64, selected map[string]bool, deadline time.Time) iter.Seq[*sequence] {
+func sequences(seeds []int64, selected map[string]bool, deadline time.Time) iter.Seq[*sequence] {
 	return func(yield func(*sequence) bool) {
 		var last []*sequence
-		for seed := from; seed < to && time.Now().Before(deadline); seed++ {
+		for _, seed := range seeds {
+			if !time.Now().Before(deadline) {
+				break
+			}
 			switch s := generate(seed); {
 			case !selected[s.profile.name] || kafkaRelease() < s.profile.since:
 			case s.hasRestart():

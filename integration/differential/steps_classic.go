@@ -54,8 +54,9 @@ func (w *world) actAs(m *classicMember) {
 	stale := fields{"MemberID": mostly(w, 30, m.id, "stranger"), "Generation": mostly(w, 15, m.epoch, m.epoch-1)}
 	switch key {
 	case kmsg.JoinGroup:
-		// Kafka answers the first member from a timer, which no probe can follow.
-		isFirst := len(w.classicMembersOf(w.name("g"))) == 0
+		// Kafka answers the first member from a timer, which no probe can follow. A rebalance without members waits for a pending one.
+		group := w.classicGroup(w.name("g"))
+		isFirst := len(group.Members) == 0 && group.State != "PreparingRebalance"
 		if w.startRequest(m, w.build(key, m.joinVersion, f.with(w.someJoin(m)))); isFirst {
 			w.takeAnswer(m)
 		}
@@ -133,7 +134,7 @@ func (w *world) isAnswered(m *classicMember) bool {
 			return true
 		}
 	}
-	members := w.classicMembersOf(w.name("g"))
+	members := w.classicGroup(w.name("g")).Members
 	if m.isReadable() {
 		return true
 	}
@@ -144,8 +145,8 @@ func (w *world) isAnswered(m *classicMember) bool {
 	return false
 }
 
-func (w *world) classicMembersOf(group string) []kmsg.DescribeGroupsResponseGroupMember {
-	return w.ask(kmsg.DescribeGroups, fields{"Groups": []string{group}}).(*kmsg.DescribeGroupsResponse).Groups[0].Members
+func (w *world) classicGroup(group string) kmsg.DescribeGroupsResponseGroup {
+	return w.ask(kmsg.DescribeGroups, fields{"Groups": []string{group}}).(*kmsg.DescribeGroupsResponse).Groups[0]
 }
 
 func (w *world) takeAnswer(m *classicMember) {

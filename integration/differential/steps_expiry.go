@@ -58,7 +58,7 @@ func (w *world) expireClassicMember() {
 	f[pick(w, "SessionTimeoutMillis", "RebalanceTimeoutMillis")] = 1000
 	// These versions join with one request.
 	joined := w.doAt(kmsg.JoinGroup, w.versionIn(kmsg.JoinGroup, 1, 3), f).(*kmsg.JoinGroupResponse)
-	await("the timeout of the member", func() bool { return len(w.classicMembersOf(group)) == 0 })
+	await("the timeout of the member", func() bool { return len(w.classicGroup(group).Members) == 0 })
 	w.do(kmsg.Heartbeat, fields{"Group": group, "MemberID": joined.MemberID, "Generation": joined.Generation})
 	w.do(kmsg.DescribeGroups, fields{"Groups": []string{group}})
 }
@@ -84,5 +84,7 @@ func (w *world) expireShareLocks() {
 	w.do(kmsg.AlterShareGroupOffsets, fields{"GroupID": m.group, "Topics": p.with(fields{"StartOffset": w.log.ends[p] - 1})})
 	w.joinShareGroup(&m)
 	w.shareFetch(&m, 500)
+	// The next fetch acknowledges nothing, and waits for the lock to expire.
+	m.acquired = nil
 	w.shareFetch(&m, 500)
 }

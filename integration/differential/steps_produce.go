@@ -25,6 +25,8 @@ type logState struct {
 	skipsAborted bool
 	// Offsets that the share group gets no more.
 	isSettled map[int64]bool
+	// The share group was asked to reset a missing partition of its topic.
+	hasRefusedReset bool
 }
 
 func newLogState() logState {

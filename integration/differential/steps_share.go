@@ -58,6 +58,27 @@ func (w *world) setUpShares() {
 	for i := range w.sharers {
 		w.sharers[i] = w.newShareMember("g", i)
 	}
+	if w.oneIn(2) {
+		w.growSharedTopic()
+	}
+}
+
+// growSharedTopic compares where another group starts in partitions that are added to its topic.
+func (w *world) growSharedTopic() {
+	m := w.newShareMember("grown", 0)
+	group := fields{"Groups": list{{"GroupID": m.group}}}
+	joinUntil := func(partitions int) {
+		await("the states of the share partitions", func() bool {
+			w.ask(kmsg.ShareGroupHeartbeat, fields{"GroupID": m.group, "MemberID": m.id, "SubscribedTopicNames": w.names("a")})
+			topics := w.ask(kmsg.DescribeShareGroupOffsets, group).(*kmsg.DescribeShareGroupOffsetsResponse).Groups[0].Topics
+			return len(topics) > 0 && len(topics[0].Partitions) >= partitions
+		})
+	}
+	joinUntil(2)
+	w.growTopic()
+	joinUntil(3)
+	w.do(kmsg.DescribeShareGroupOffsets, group)
+	w.ask(kmsg.ShareGroupHeartbeat, fields{"GroupID": m.group, "MemberID": m.id, "MemberEpoch": leaving})
 }
 
 // produceForShares leaves no transaction open, so that a new record can always be fetched.
@@ -219,7 +240,10 @@ func (w *world) resetShareOffsets() {
 		last := w.someBatch()
 		w.write(w.producer(0), p, last)
 		start := fields{"StartOffset": mostly(w, 4, w.log.ends[p]-int64(w.between(0, len(last.records))), 0)}
-		w.do(kmsg.AlterShareGroupOffsets, fields{"GroupID": w.name("g"),
-			"Topics": mostly(w, 6, p, partition{p.topic, 7}, partition{w.name("none"), 0}).with(start)})
+		target := mostly(w, 6, p, partition{p.topic, 7}, partition{w.name("none"), 0})
+		w.do(kmsg.AlterShareGroupOffsets, fields{"GroupID": w.name("g"), "Topics": target.with(start)})
+		if target.topic == p.topic && w.failedWith("UNKNOWN_TOPIC_OR_PARTITION") {
+			w.log.hasRefusedReset = true
+		}
 	}
 }

@@ -41,6 +41,14 @@ func credential(name string) fields {
 	return fields{"Name": name, "Mechanism": scramSHA256, "Iterations": scramIterations, "Salt": salt, "SaltedPassword": saltedPassword}
 }
 
+// keepMechanisms avoids a fault of Kafka's ScramDelta: a restarted broker loses all credentials of a mechanism if a deleted one comes
+// first in its hash table. This user's name has the hash code 0, so it is always the first.
+func (w *world) keepMechanisms() {
+	for _, mechanism := range []int{scramSHA256, scramSHA512} {
+		w.awaitSuccess(kmsg.AlterUserSCRAMCredentials, fields{"Upsertions": list{credential("f5a5a608").with(fields{"Mechanism": mechanism})}})
+	}
+}
+
 func (w *world) setUpUser() {
 	w.change(kmsg.AlterUserSCRAMCredentials, fields{"Upsertions": list{credential(w.name("u"))}})
 	w.user = user{connection: connection{port: w.broker.port + 2}, exists: true, tokens: [][]byte{[]byte("unknown")}}
