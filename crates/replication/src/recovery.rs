@@ -43,7 +43,7 @@ pub struct Logs<'a> {
     pub own: LogEnd,
     /// Last fetch of each replica in this leader epoch.
     pub fetches: &'a [ReplicaFetch],
-    /// Replicas, including the leader, with their [`klamm_log::Partition::partial_from`].
+    /// Other replicas with their [`klamm_log::Partition::partial_from`].
     pub partial: &'a [(NodeId, Offset)],
     /// `unclean.leader.election.enable`, with which nobody waits for replicas that are down.
     pub unclean: bool,
@@ -183,7 +183,7 @@ impl Recoveries {
         let mut incomplete = Vec::new();
         for id in others().filter(|id| recovery.can_hand_over && image.can_lead(partition, *id)) {
             let Some(longer) = end_of(id).filter(|other| *other > end) else { continue };
-            if partial_from(id).is_some_and(|from| from < partial_from(leader).unwrap_or(end.offset)) {
+            if partial_from(id).is_some_and(|from| from < end.offset) {
                 incomplete.push(id);
             } else {
                 (leader, end) = (id, longer);

@@ -100,9 +100,8 @@ impl RecoveryTask {
             let own = LogEnd { epoch: log.latest_epoch().unwrap_or(-1), offset: log.offsets().log_end };
             let (refused, unclean) = (log.refused_logs(), log.config().unclean_leader_election_enable);
             let fetches: Vec<_> = refused.iter().map(|(fetch, _)| *fetch).collect();
-            let mut partial: Vec<_> =
+            let partial: Vec<_> =
                 refused.iter().filter_map(|(fetch, from)| Some((fetch.replica, (*from)?))).collect();
-            partial.extend(log.partial_from().map(|from| (environment.node_id, from)));
             let logs = Logs { own, fetches: &fetches, partial: &partial, unclean };
             match recoveries.step(image, key, logs, now_ms) {
                 Some(Step::Wait(awaited)) => {

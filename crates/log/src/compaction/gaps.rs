@@ -2,6 +2,7 @@
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
+use crate::LeaderResponse;
 use crate::partition::{Inner, Partition};
 use klamm_base::types::{LeaderEpoch, Offset};
 use klamm_storage::{Durability, Ops};
@@ -15,16 +16,26 @@ pub(crate) struct Gaps {
     pub replaced_to: Offset,
     /// While the log ends below `replaced_to`: its end when it last had a value for every key.
     pub complete_to: Offset,
+    /// The leader epoch at that time.
+    pub complete_in: LeaderEpoch,
 }
 
 impl Gaps {
     fn encode(self) -> Bytes {
-        [self.purged_to, self.replaced_to, self.complete_to].map(Offset::to_be_bytes).concat().into()
+        [self.purged_to, self.replaced_to, self.complete_to, self.complete_in.into()]
+            .map(Offset::to_be_bytes)
+            .concat()
+            .into()
     }
 
     pub fn decode(mut note: &[u8]) -> Option<Self> {
         let mut next = || note.try_get_i64().ok();
-        Some(Self { purged_to: next()?, replaced_to: next()?, complete_to: next().unwrap_or(0) })
+        Some(Self {
+            purged_to: next()?,
+            replaced_to: next()?,
+            complete_to: next().unwrap_or(0),
+            complete_in: next().unwrap_or(0).try_into().ok()?,
+        })
     }
 
     pub fn cleaned(self, purged_to: Offset, replaced_to: Offset) -> Self {
@@ -36,10 +47,13 @@ impl Gaps {
     }
 
     /// Adds the gaps of a leader whose records are appended at `end`.
-    pub fn fetched(self, leader: Self, end: Offset) -> Self {
-        let complete_to =
-            if (self.replaced_to..leader.replaced_to).contains(&end) { end } else { self.complete_to };
-        Self { complete_to, ..self.cleaned(leader.purged_to, leader.replaced_to) }
+    pub fn fetched(self, leader: Self, end: Offset, leader_epoch: LeaderEpoch) -> Self {
+        let both = self.cleaned(leader.purged_to, leader.replaced_to);
+        if (self.replaced_to..leader.replaced_to).contains(&end) {
+            Self { complete_to: end, complete_in: leader_epoch, ..both }
+        } else {
+            both
+        }
     }
 
     /// Forgets the offsets that other records may get.
@@ -48,6 +62,7 @@ impl Gaps {
             purged_to: self.purged_to.min(end),
             replaced_to: self.replaced_to.min(end),
             complete_to: self.complete_to.min(end),
+            ..self
         }
     }
 }
@@ -95,7 +110,10 @@ impl Partition {
         let gaps = Some(self.inner.lock().known_gaps()).filter(|gaps| offset < gaps.replaced_to)?;
         let (read, inner) = (offset..end().unwrap_or(Offset::MAX), self.inner.lock());
         let epochs = inner.epochs.entries().iter().filter(|(_, start)| read.contains(start));
-        Some(Compacted { gaps, epochs: epochs.copied().collect() })
+        Some(Compacted {
+            gaps: Gaps::default().cleaned(gaps.purged_to, gaps.replaced_to),
+            epochs: epochs.copied().collect(),
+        })
     }
 
     /// If this log has fetched only some of its leader's compacted records, returns the end that it had before. From
@@ -149,6 +167,24 @@ impl Partition {
         self.store_gaps(inner.gaps.below(inner.log_end), inner);
     }
 
+    /// Marks a partial log as stale if a later leader may lack the records that would complete it: if its log ends before
+    /// them, or has a later epoch there. `starts` has the epochs and offsets in its response.
+    pub(crate) fn check_completable(
+        &self,
+        inner: &mut Inner,
+        from: &LeaderResponse,
+        mut starts: impl Iterator<Item = (LeaderEpoch, Offset)>,
+    ) {
+        let Gaps { replaced_to, complete_in, .. } = inner.gaps;
+        if inner.log_end < replaced_to
+            && from.leader_epoch > complete_in
+            && (from.high_watermark < replaced_to
+                || starts.any(|(epoch, start)| epoch > complete_in && start < replaced_to))
+        {
+            self.diverge_at(inner, inner.log_end);
+        }
+    }
+
     /// Marks the log as stale if it lacks records below an offset in favour of records that it loses from there on.
     pub(crate) fn diverge_at(&self, inner: &mut Inner, offset: Offset) {
         if inner.log_start < offset && offset < inner.known_gaps().replaced_to {
@@ -160,6 +196,9 @@ impl Partition {
                 "replica diverges in its compacted part"
             );
             self.change_stale(inner, true);
+            if inner.log_end >= inner.gaps.replaced_to || offset < inner.gaps.complete_to {
+                self.store_gaps(Gaps { complete_to: 0, ..inner.known_gaps() }, inner);
+            }
         }
     }
 }

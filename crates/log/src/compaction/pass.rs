@@ -9,6 +9,7 @@
 //! A cleaning has the log's [turn](crate::owner) throughout. It works on the log as it was at the beginning, wherever
 //! the log start has moved since.
 
+use std::collections::HashSet;
 use std::hash::RandomState;
 use std::sync::Arc;
 
@@ -23,7 +24,7 @@ use super::transactions::Transactions;
 use crate::owner::{Stored, Turn, Work};
 use crate::partition::Partition;
 use klamm_base::error::StorageError;
-use klamm_base::types::Offset;
+use klamm_base::types::{Offset, ProducerId};
 use klamm_protocol::batch::BatchView;
 use klamm_storage::{Ops, Purpose};
 
@@ -102,6 +103,12 @@ enum Phase {
         map: OffsetMap,
         transactions: Box<Transactions>,
     },
+    /// Looks for the markers of these producers, from an offset on.
+    Markers {
+        map: OffsetMap,
+        open: HashSet<ProducerId>,
+        next: Offset,
+    },
     Rewrite(Box<Rewrite>),
     Over,
 }
@@ -145,6 +152,7 @@ impl Pass {
             Phase::Start => self.delete_stale_view(),
             Phase::Settled => self.start_index(),
             Phase::Index { last_read, map, transactions } => self.index(last_read, map, transactions),
+            Phase::Markers { map, open, next } => self.find_markers(map, open, next),
             Phase::Rewrite(rewrite) => self.rewrite(rewrite),
             Phase::Over => Ok(Step { bytes: 0, committed: None, state: PassState::Finished }),
         }
@@ -201,17 +209,55 @@ impl Pass {
         self.stats.indexed_bytes += bytes as u64;
         self.phase = if is_over {
             self.stats.utilization = map.utilization();
-            Phase::Rewrite(Box::new(self.start_rewrite(map, &transactions)?))
+            self.after_index(map.latest_offset() + 1, map, transactions.open_producers())?
         } else {
             Phase::Index { last_read, map, transactions }
         };
         Ok(Step { bytes: bytes as u64, committed: None, state: PassState::GoesOn })
     }
 
-    /// Starts to rewrite the log when all keys are known.
-    fn start_rewrite(&self, map: OffsetMap, indexed: &Transactions) -> Result<Rewrite, StorageError> {
-        let upper_bound = self.range.first_uncleanable;
-        Rewrite::new(self.partition(), map, indexed, self.start..upper_bound, self.settings.output)
+    /// Starts to rewrite the log when all keys are known, and the end of the markers on which they depend.
+    fn after_index(
+        &self,
+        next: Offset,
+        map: OffsetMap,
+        open: HashSet<ProducerId>,
+    ) -> Result<Phase, StorageError> {
+        if !open.is_empty() {
+            return Ok(Phase::Markers { map, open, next });
+        }
+        let range = self.start..self.range.first_uncleanable;
+        Ok(Phase::Rewrite(Box::new(Rewrite::new(self.partition(), map, next, range, self.settings.output)?)))
+    }
+
+    fn find_markers(
+        &mut self,
+        map: OffsetMap,
+        mut open: HashSet<ProducerId>,
+        mut next: Offset,
+    ) -> Result<Step, StorageError> {
+        let (end, reader) =
+            (self.partition().offsets().high_watermark, self.partition().shared.store.reader()?);
+        let (mut extents, mut bytes) = (reader.extents(self.partition().id(), next), 0);
+        while !open.is_empty() && bytes < self.settings.step_bytes {
+            let Some((_, extent)) = extents.next_extent()?.filter(|(base_offset, _)| *base_offset < end)
+            else {
+                open.clear();
+                break;
+            };
+            for batch in BatchView::all(&Bytes::copy_from_slice(extent)) {
+                let batch = batch.map_err(damaged)?;
+                if !open.is_empty() && (next..end).contains(&batch.last_offset()) {
+                    (next, bytes) = (batch.last_offset() + 1, bytes + batch.len());
+                    if batch.is_control() {
+                        open.remove(&batch.producer_id());
+                    }
+                }
+            }
+        }
+        drop(extents);
+        self.phase = self.after_index(next, map, open)?;
+        Ok(Step { bytes: bytes as u64, committed: None, state: PassState::GoesOn })
     }
 
     fn rewrite(&mut self, mut rewrite: Box<Rewrite>) -> Result<Step, StorageError> {

@@ -75,14 +75,13 @@ impl Rewrite {
     pub(super) fn new(
         partition: &Partition,
         map: OffsetMap,
-        indexed: &Transactions,
+        replaced_to: Offset,
         Range { start, end: upper_bound }: Range<Offset>,
         bounds: OutputBounds,
     ) -> Result<Self, StorageError> {
         let config = partition.log_config();
         let clean_to = map.latest_offset() + 1;
         let inner = partition.inner.lock();
-        let replaced_to = if indexed.awaits_marker() { inner.high_watermark } else { clean_to };
         let ends = inner.closed.iter().skip(1).chain(std::iter::once(&inner.active));
         let segments = inner.closed.iter().zip(ends.map(|segment| segment.base_offset));
         let segments: Vec<(Segment, Offset)> = segments

@@ -69,9 +69,9 @@ impl Transactions {
         })
     }
 
-    /// True if the marker of a transaction with observed data is still to come.
-    pub(super) fn awaits_marker(&self) -> bool {
-        !self.committed.is_empty() || !self.aborted.is_empty()
+    /// The producers of observed data whose marker is still to come.
+    pub(super) fn open_producers(&self) -> HashSet<ProducerId> {
+        self.committed.iter().chain(self.aborted.keys()).copied().collect()
     }
 
     fn start_up_to(&mut self, offset: Offset) {

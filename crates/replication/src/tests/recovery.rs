@@ -345,8 +345,7 @@ fn a_partial_compacted_log_leads_only_if_it_has_the_keys_of_the_shorter_one() {
         (vec![(2, 5), (3, 4)], 2, vec![3]),
         (vec![(3, 6)], 2, vec![3]),
         (vec![(3, 7)], 3, vec![]),
-        (vec![(1, 0), (2, 0), (3, 0)], 3, vec![]),
-        (vec![(1, 3), (2, 0)], 3, vec![]),
+        (vec![(2, 0)], 3, vec![]),
     ] {
         let logs =
             Logs { own: cluster.end(1), fetches: &cluster.fetches(), partial: &partial, unclean: false };
