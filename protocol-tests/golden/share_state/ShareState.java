@@ -2,7 +2,7 @@
 // PersisterStateBatchCombiner gives, and records.txt, the records of __share_group_state in its bytes.
 //
 // `make test` does not run it; what it writes is committed. To write it anew, with the jars of Apache Kafka 4.3.1 in
-// KAFKA_LIBS:
+// KAFKA_LIBS, or those of 4.4 for combined.txt:
 //
 //     cd protocol-tests/golden/share_state
 //     javac -cp "$KAFKA_LIBS/*" -d /tmp/share-state ShareState.java

@@ -56,21 +56,7 @@ fn combined_batches_equal_those_of_kafka() {
         let fields: Vec<_> = line.split('|').collect();
         let &[start, known, new, combined] = &fields[..] else { unreachable!("{line}") };
         let start = start.parse().unwrap();
-        // The file is from Kafka 4.3, which leaves a few equal neighbours apart. Kafka 4.4 joins them.
-        let mut expected = batches(combined);
-        expected.dedup_by(|next, batch| {
-            let joins = *next
-                == StateBatch {
-                    first_offset: batch.last_offset + 1,
-                    last_offset: next.last_offset,
-                    ..*batch
-                };
-            if joins {
-                batch.last_offset = next.last_offset;
-            }
-            joins
-        });
-        assert_eq!(combine(&batches(known), &batches(new), start), expected, "{line}");
+        assert_eq!(combine(&batches(known), &batches(new), start), batches(combined), "{line}");
         count += 1;
     }
     assert_eq!(count, 1000);
