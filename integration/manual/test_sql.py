@@ -23,5 +23,5 @@ def test_queries(machine: Machine, examples: list[Example]) -> None:
     machine.run(dump)
     command = [ROOT / "integration/frameworks/duckdb/run", "execute", duckdb.use()]
     rows = subprocess.run(command, cwd=machine.path("."), stdout=subprocess.PIPE, text=True, check=True).stdout
-    assert rows.splitlines() == ["[('DE', 1), ('FR', 2)]", "[(3,)]"]
+    assert rows.splitlines() == ["[(3,)]", "[('DE', 1), ('FR', 2)]", "[(3,)]"]
     assert machine.path("orders.parquet").read_bytes().startswith(b"PAR1")

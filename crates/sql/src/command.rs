@@ -25,7 +25,7 @@ const MEMORY_MIN: u64 = 32 << 20;
 
 const EXAMPLES: &str = "\
 Columns:
-  the fields of the value        by their names, typed by the schema
+  the fields of the value        by their names; \"describe TOPIC\" lists their types
   partition, offset, timestamp   integers; the timestamp is in milliseconds
   key                            text
   value, headers                 JSON

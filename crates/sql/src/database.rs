@@ -3,25 +3,23 @@
 use std::collections::BTreeSet;
 
 use rusqlite::config::DbConfig;
+use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use rusqlite::limits::Limit;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Statement};
 
+use crate::columns::Column;
 use crate::error::Error;
-use crate::fields::Topic;
 use crate::plan::Source;
 use crate::rewrite::Origin;
 use crate::supervisor::Limits;
 use klamm_base::platform::open_file_bytes;
 
-/// Schema with the newest record of each key. `main` has all records.
-pub(crate) const LATEST: &str = "latest";
-pub(crate) const MAIN: &str = "main";
 const PAGE_BYTES: u64 = 16 << 10;
 /// Matching takes the time of the pattern's length times the text's.
 const PATTERN_BYTES_MAX: i32 = 256;
-/// Table that finds the newest record of each key. No topic can have its name.
-const KEYS: &str = "main.\"record keys\"";
+/// Table that finds the newest record of each key.
+const KEYS: &str = "keys";
 /// How Linux names files that were opened with `O_TMPFILE`, and SQLite's prefix where a file system lacks that.
 const TEMPORARY_PREFIXES: [&str; 2] = ["#", "etilqs_"];
 
@@ -35,25 +33,37 @@ pub(crate) fn open(limits: Limits) -> Result<Connection, Error> {
     let Limits { memory, space } = limits;
     let value_bytes = i32::try_from(limits.value_bytes()).unwrap_or(i32::MAX);
     let database = Connection::open("")?;
-    database.execute_batch(&format!("ATTACH '' AS {LATEST}; PRAGMA hard_heap_limit = {memory}"))?;
     let (pages, cache_kib) = (space.div_ceil(PAGE_BYTES), value_bytes >> 10);
-    for schema in [MAIN, LATEST] {
-        database.execute_batch(&format!(
-            "PRAGMA {schema}.page_size = {PAGE_BYTES}; PRAGMA {schema}.journal_mode = OFF;
-             PRAGMA {schema}.cache_size = -{cache_kib}; PRAGMA {schema}.max_page_count = {pages}"
-        ))?;
-    }
+    database.execute_batch(&format!(
+        "PRAGMA hard_heap_limit = {memory}; PRAGMA page_size = {PAGE_BYTES}; PRAGMA journal_mode = OFF;
+         PRAGMA cache_size = -{cache_kib}; PRAGMA max_page_count = {pages}"
+    ))?;
     if temporary_bytes().is_none() {
         // SQLite has no limit for the files of sorts and subqueries, but one for memory.
         database.execute_batch("PRAGMA temp_store = MEMORY")?;
     }
-    // Otherwise a misspelled column in double quotes would be a string.
+    // Otherwise an unknown name in double quotes would be a string.
     database.set_db_config(DbConfig::SQLITE_DBCONFIG_DQS_DML, false)?;
     database.set_limit(Limit::SQLITE_LIMIT_LENGTH, value_bytes)?;
     database.set_limit(Limit::SQLITE_LIMIT_LIKE_PATTERN_LENGTH, PATTERN_BYTES_MAX)?;
     database.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
     crate::functions::register(&database, limits)?;
     Ok(database)
+}
+
+/// The table with all records of a source, or with the newest one of each key.
+pub(crate) fn table(source: usize, is_latest: bool) -> String {
+    format!("{}{source}", if is_latest { "latest" } else { "topic" })
+}
+
+/// From now on the connection can only read. The rewrite has admitted no other tables and functions than its own.
+pub(crate) fn restrict(database: &mut Connection) -> Result<(), Error> {
+    database.execute_batch("PRAGMA query_only = ON")?;
+    Ok(database.authorizer(Some(|request: AuthContext<'_>| {
+        use AuthAction::{Function, Read, Recursive, Select};
+        let is_allowed = matches!(request.action, Select | Recursive | Read { .. } | Function { .. });
+        if is_allowed { Authorization::Allow } else { Authorization::Deny }
+    }))?)
 }
 
 /// A name as an SQL identifier.
@@ -67,19 +77,15 @@ pub(crate) fn string(text: &str) -> String {
 }
 
 /// Indexes the operands of joins, which SQLite itself does only for columns.
-pub(crate) fn index(database: &Connection, topics: &[Topic], joined: &BTreeSet<Origin>) -> Result<(), Error> {
-    if joined
-        .iter()
-        .all(|origin| topics[origin.topic].declared.iter().any(|column| quoted(column.name()) == origin.sql))
-    {
+pub(crate) fn index(database: &Connection, joined: &BTreeSet<Origin>) -> Result<(), Error> {
+    if joined.iter().all(|origin| Column::ALL.iter().any(|column| quoted(column.name()) == origin.sql)) {
         return Ok(());
     }
     // A statement that fails needs a journal.
     database.execute_batch("PRAGMA journal_mode = MEMORY")?;
-    for (number, Origin { topic, schema, sql }) in joined.iter().enumerate() {
-        let table = quoted(&topics[*topic].source.topic);
+    for (number, Origin { table, sql }) in joined.iter().enumerate() {
         match database
-            .execute_batch(&format!("CREATE INDEX {schema}.\"join {number}\" ON {table} ({sql})"))
+            .execute_batch(&format!("CREATE INDEX \"join {number}\" ON {table} ({sql})"))
             .map_err(Error::from)
         {
             // The expression may fail for rows that the statement excludes.
@@ -94,26 +100,30 @@ pub(crate) fn index(database: &Connection, topics: &[Topic], joined: &BTreeSet<O
 /// The tables of a topic while they are filled.
 pub(crate) struct Tables<'a> {
     database: &'a Connection,
-    source: &'a Source,
+    index: usize,
     insert: Statement<'a>,
     insert_key: Option<Statement<'a>>,
 }
 
 impl<'a> Tables<'a> {
-    pub fn new(database: &'a Connection, source: &'a Source) -> Result<Self, Error> {
+    pub fn new(database: &'a Connection, index: usize, source: &Source) -> Result<Self, Error> {
+        let definitions: Vec<_> =
+            Column::ALL.into_iter().chain([Column::Fields]).map(Column::definition).collect();
+        for table in [table(index, false), table(index, true)] {
+            database.execute_batch(&format!("CREATE TABLE {table} ({})", definitions.join(", ")))?;
+        }
         database.execute_batch("BEGIN")?;
         let names: String =
             source.columns.iter().map(|column| format!(", {}", quoted(column.name()))).collect();
-        let (table, places) = (quoted(&source.topic), ", ?".repeat(source.columns.len()));
-        let insert =
-            database.prepare(&format!("INSERT INTO main.{table} (rowid{names}) VALUES (?{places})"))?;
+        let (table, places) = (table(index, false), ", ?".repeat(source.columns.len()));
+        let insert = database.prepare(&format!("INSERT INTO {table} (rowid{names}) VALUES (?{places})"))?;
         let mut insert_key = None;
         if source.has_latest {
             database.execute_batch(&format!("CREATE TABLE {KEYS} (id, bytes, part, time, is_tombstone)"))?;
             let insert = format!("INSERT INTO {KEYS} VALUES (last_insert_rowid(), ?, ?, ?, ?)");
             insert_key = Some(database.prepare(&insert)?);
         }
-        Ok(Self { database, source, insert, insert_key })
+        Ok(Self { database, index, insert, insert_key })
     }
 
     /// Takes the number of a record and the source's columns. If the record counts for `latest`, they are followed by
@@ -133,15 +143,15 @@ impl<'a> Tables<'a> {
 
     /// Fills the table of the newest records.
     pub fn finish(self) -> Result<(), Error> {
-        if self.source.has_latest {
-            let table = quoted(&self.source.topic);
+        if self.insert_key.is_some() {
+            let (table, latest) = (table(self.index, false), table(self.index, true));
             // In a partition the offset decides, as in compaction. Between partitions only timestamps can.
             self.database.execute_batch(&format!(
                 "WITH of_partition AS (SELECT max(id) AS id, bytes, time, is_tombstone FROM {KEYS} GROUP BY bytes, part),
                       ranked AS (SELECT id, is_tombstone,
                                         row_number() OVER (PARTITION BY bytes ORDER BY time DESC, id DESC) AS place
                                  FROM of_partition)
-                 INSERT INTO {LATEST}.{table} SELECT * FROM main.{table}
+                 INSERT INTO {latest} SELECT * FROM {table}
                  WHERE rowid IN (SELECT id FROM ranked WHERE place = 1 AND NOT is_tombstone);
                  DROP TABLE {KEYS}"
             ))?;

@@ -51,7 +51,7 @@ impl From<rusqlite::Error> for Error {
     fn from(error: rusqlite::Error) -> Self {
         // The whole error would repeat the statement.
         if let rusqlite::Error::SqlInputError { msg, .. } = error {
-            return Self::Failed(msg);
+            return Self::Failed(msg.replace("klamm_", ""));
         }
         match error.sqlite_error_code() {
             Some(ErrorCode::OutOfMemory) => Self::Memory,

@@ -1,17 +1,17 @@
 //! SQL over topics, with SQLite: `klamm sql` ([`COMMANDS`]) and queries inside a server ([`query`]).
 //!
 //! A query runs on a thread of its own (`supervisor`, `engine`), and SQLite in a child process (`process`, `wire`,
-//! `worker`). There `plan` finds the topics and columns that the statement uses. The query reads and decodes those
-//! (`read`, `load`), and the worker copies them into a temporary `database` and computes the rows, after a `rewrite` that
-//! adds types. Virtual tables would avoid the copy, but need unsafe code.
+//! `worker`). There the statement is parsed (`syntax`), and a first `rewrite` finds the topics and columns that it uses
+//! (`plan`). The query reads and decodes those, and notes their types (`read`, `load`, `seen`). The worker copies them into
+//! a temporary `database`, and runs a second `rewrite`, which has the types. Virtual tables would avoid the copy, but need
+//! unsafe code.
 
 mod columns;
 mod command;
+mod contents;
 mod database;
-mod describe;
 mod engine;
 mod error;
-mod fields;
 mod functions;
 mod load;
 mod output;
@@ -19,8 +19,10 @@ mod plan;
 mod process;
 mod read;
 mod rewrite;
+mod seen;
 mod slots;
 mod supervisor;
+mod syntax;
 mod table;
 #[cfg(test)]
 mod tests;

@@ -1,25 +1,114 @@
-//! Turns records into the rows of a topic's table, and sends them to the worker.
+//! Turns records into the rows of a topic's table, sends them to the worker, and notes their types.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use klamm_schema::value::connect::Envelope;
 use rusqlite::types::ValueRef;
 
-use crate::columns::{self, Column, Content, Contents};
+use crate::columns::{self, Column};
+use crate::contents::{Content, Contents};
 use crate::error::Error;
-use crate::fields::Shapes;
-use crate::plan::Source;
+use crate::functions::number::binary_integer;
+use crate::plan::{Source, Topic, Types};
 use crate::process::Worker;
+use crate::seen::{Observer, Seen};
 use crate::table::Input;
 use crate::wire::{Frame, Loaded};
 use klamm_protocol::batch::RecordView;
 use klamm_registry::Part;
-use klamm_registry_client::part_name;
+use klamm_registry_client::{Client, part_name};
+use klamm_schema::value::Reading;
+use klamm_schema::value::connect::Envelope;
+
+/// Keys or values that a query could not use as they are.
+#[derive(Default)]
+pub(crate) struct Unusable {
+    undecoded: u64,
+    /// The position of the first of those, and the reason.
+    first: Option<(String, String)>,
+    plain_text: u64,
+}
+
+impl Unusable {
+    pub fn report(&self, input: &mut Input) {
+        input.undecoded += self.undecoded;
+        input.plain_text += self.plain_text;
+        if let Some((position, reason)) = &self.first {
+            input.first_undecoded.get_or_insert_with(|| format!("{position}: {reason}"));
+        }
+    }
+}
+
+/// The keys, the values as they were written, or the values in terms of the newest schema.
+struct Side {
+    part: Part,
+    contents: Contents,
+    seen: Seen,
+    unusable: Unusable,
+    count: u64,
+    /// Number of binary integers by their size.
+    integers: BTreeMap<usize, u64>,
+}
+
+impl Side {
+    async fn decode<'r>(
+        &mut self,
+        partition: i32,
+        record: &'r RecordView,
+        bytes_max: usize,
+    ) -> Result<Option<Content<'r>>, Error> {
+        let content = self.contents.decode(record, bytes_max).await?;
+        self.count += u64::from(content.is_some());
+        if let Some(Content::Undecoded { bytes, reason, may_have_schema }) = &content {
+            self.unusable.undecoded += 1;
+            self.unusable.first.get_or_insert_with(|| {
+                let position = format!(
+                    "the {} at partition {partition}, offset {}",
+                    part_name(self.part),
+                    record.offset
+                );
+                (position, reason.to_string())
+            });
+            if !may_have_schema && binary_integer(bytes).is_some() {
+                *self.integers.entry(bytes.len()).or_default() += 1;
+            }
+        }
+        Ok(content)
+    }
+
+    fn json<'c>(&mut self, content: &'c Content<'_>) -> Option<Cow<'c, str>> {
+        let text = content.json()?;
+        columns::valid_json(text).or_else(|| {
+            self.unusable.plain_text += 1;
+            Some(serde_json::Value::from(text).to_string().into())
+        })
+    }
+
+    /// The size of the binary integers, if there is nothing else.
+    fn integer_bytes(&self) -> Option<usize> {
+        self.integers.iter().find(|(_, count)| **count == self.count).map(|(bytes, _)| *bytes)
+    }
+
+    async fn types(&mut self) -> Result<Types, Error> {
+        Ok(Types {
+            shapes: self.contents.shapes().await?,
+            seen: self.seen.clone(),
+            differing: self.contents.differing(),
+            are_integers: self.integer_bytes().is_some(),
+            has_blobs: self.unusable.undecoded > 0,
+        })
+    }
+}
 
 pub(crate) struct Loader<'a> {
     worker: &'a mut Worker,
     pub source: &'a Source,
-    contents: Contents,
+    observer: Observer<'a>,
+    keys: Side,
+    values: Side,
+    fields: Side,
+    headers: Seen,
     row: Frame,
     /// SQLite's limit for a value or a row, which is checked before anything larger is built.
     bytes_max: usize,
@@ -27,42 +116,87 @@ pub(crate) struct Loader<'a> {
     next_check: Option<u64>,
     /// The names in the first value.
     members: Option<Vec<String>>,
+    has_newest: bool,
     pub input: Input,
 }
 
 impl<'a> Loader<'a> {
-    pub fn new(worker: &'a mut Worker, source: &'a Source, contents: Contents) -> Self {
-        let input = Input { topic: source.topic.clone(), ..Input::default() };
+    pub fn new(worker: &'a mut Worker, source: &'a Source, registry: Option<&Arc<Client>>) -> Self {
+        let side = |part, reading| Side {
+            part,
+            contents: Contents::new(registry.cloned(), &source.topic, part, reading),
+            seen: Seen::default(),
+            unusable: Unusable::default(),
+            count: 0,
+            integers: BTreeMap::new(),
+        };
         Self {
             bytes_max: worker.limits.value_bytes(),
             worker,
             source,
-            contents,
+            observer: Observer::new(&source.wanted),
+            keys: side(Part::Key, Reading::AsWritten),
+            values: side(Part::Value, Reading::AsWritten),
+            fields: side(Part::Value, Reading::AsNewest),
+            headers: Seen::default(),
             row: Frame::default(),
             members: None,
+            has_newest: false,
             next_check: source.enough.map(u64::from),
-            input,
+            input: Input { topic: source.topic.clone(), ..Input::default() },
+        }
+    }
+
+    fn uses(&self, column: Column) -> bool {
+        self.source.columns.contains(&column) || column == Column::Value && self.uses(Column::ValueText)
+    }
+
+    /// True if [`Self::resolve_as`] has to come before this record.
+    pub fn needs_newest(&self, record: &RecordView) -> bool {
+        !self.has_newest && self.uses(Column::Fields) && envelope(record).is_some()
+    }
+
+    /// Takes the topic's newest record that carries its own schema.
+    pub fn resolve_as(&mut self, newest: Option<&RecordView>) {
+        self.has_newest = true;
+        if let Some(newest) = newest.and_then(envelope) {
+            self.fields.contents.resolve_as(&newest);
         }
     }
 
     /// Adds a record, as [`Tables::insert`](crate::database::Tables::insert) takes it. Those of a partition must come in
     /// their order.
     pub async fn add(&mut self, partition: i32, record: &RecordView) -> Result<(), Error> {
+        let bytes_max = self.bytes_max;
         if self.members.is_none() && record.value.is_some() && !self.source.columns.is_empty() {
-            // This only serves a warning, and the query may not need values.
-            let first = self.contents.decode(record, Part::Value, self.bytes_max).await.ok().flatten();
+            let first = Box::pin(self.values.contents.decode(record, bytes_max)).await.ok().flatten();
             self.members = Some(first.iter().flat_map(Content::members).collect());
         }
-        let uses = |column| self.source.columns.contains(&column);
-        let (uses_key, uses_value) = (uses(Column::Key), uses(Column::Value) || uses(Column::ValueText));
-        let key = if uses_key { self.decode(partition, record, Part::Key).await? } else { None };
-        let value = if uses_value { self.decode(partition, record, Part::Value).await? } else { None };
-        let (row, bytes_max) = (&mut self.row, self.bytes_max);
+        let (uses, mut contents) = (DECODED.map(|column| self.uses(column)), [None, None, None]);
+        for (index, side) in [&mut self.keys, &mut self.values, &mut self.fields].into_iter().enumerate() {
+            if uses[index] {
+                contents[index] = side.decode(partition, record, bytes_max).await?;
+            }
+        }
+        self.input.records += 1;
+        self.push_row(partition, record, &contents)?;
+        if self.source.wanted.is_all {
+            return self.row.move_to(&mut std::io::sink());
+        }
+        self.worker.send(&mut self.row).await
+    }
+
+    fn push_row(
+        &mut self,
+        partition: i32,
+        record: &RecordView,
+        [key, value, fields]: &[Option<Content<'_>>; 3],
+    ) -> Result<(), Error> {
+        let (row, observer, bytes_max) = (&mut self.row, &mut self.observer, self.bytes_max);
         let mut push = |value: ValueRef<'_>| {
             let bytes = value.as_bytes().map_or(0, <[u8]>::len);
             (row.size() + bytes <= bytes_max).then(|| row.push(value)).ok_or(Error::Size)
         };
-        self.input.records += 1;
         push(ValueRef::Integer(self.input.records.cast_signed()))?;
         for column in &self.source.columns {
             match column {
@@ -72,19 +206,44 @@ impl<'a> Loader<'a> {
                 Column::Timestamp if record.timestamp == -1 => push(ValueRef::Null),
                 Column::Timestamp => push(ValueRef::Integer(record.timestamp)),
                 Column::Key => match key.as_ref().and_then(Content::text) {
-                    Some(key) => push(text(Some(&key))),
+                    Some(key) => {
+                        observer.text(&mut self.keys.seen, &key, 0);
+                        push(text(Some(&key)))
+                    }
                     // As a blob, a binary key can still be grouped and joined.
                     None => push(blob(record.key.as_deref())),
                 },
-                Column::Value => {
-                    let json = value.as_ref().and_then(Content::json);
-                    self.input.plain_text += u64::from(matches!(json, Some(Cow::Owned(_))));
-                    push(text(json.as_deref()))
+                Column::Value => match value.as_ref().and_then(|value| self.values.json(value)) {
+                    Some(json) => {
+                        observer.json(&mut self.values.seen, &json, 0);
+                        push(text(Some(&json)))
+                    }
+                    None => {
+                        push(blob(record.value.as_deref().filter(|bytes| binary_integer(bytes).is_some())))
+                    }
+                },
+                Column::Headers => {
+                    let json = columns::headers(record, bytes_max)?;
+                    observer.json(&mut self.headers, &json, 0);
+                    push(text(Some(&json)))
                 }
-                Column::Headers => push(text(Some(&columns::headers(record, bytes_max)?))),
-                Column::ValueText => push(text(value.as_ref().and_then(Content::text).as_deref())),
+                Column::ValueText => {
+                    let value = value.as_ref().and_then(Content::text);
+                    if let Some(value) =
+                        value.as_ref().filter(|_| !self.source.columns.contains(&Column::Value))
+                    {
+                        observer.text(&mut self.values.seen, value, 0);
+                    }
+                    push(text(value.as_deref()))
+                }
                 Column::RawKey => push(blob(record.key.as_deref())),
                 Column::RawValue => push(blob(record.value.as_deref())),
+                Column::Fields => {
+                    let json = fields.as_ref().and_then(|value| self.fields.json(value));
+                    let json =
+                        json.map(|json| observer.fields(&mut self.fields.seen, columns::payload(&json)));
+                    push(text(json.as_deref()))
+                }
             }?;
         }
         match record.key.as_deref() {
@@ -101,27 +260,27 @@ impl<'a> Loader<'a> {
             Some(_) => {}
             None => self.input.keyless += u64::from(self.source.has_latest),
         }
-        self.worker.send(row).await
+        Ok(())
     }
 
-    async fn decode<'r>(
-        &mut self,
-        partition: i32,
-        record: &'r RecordView,
-        part: Part,
-    ) -> Result<Option<Content<'r>>, Error> {
-        let content = self.contents.decode(record, part, self.bytes_max).await?;
-        if let Some(Content::Undecoded(reason)) = &content {
-            self.input.undecoded += 1;
-            self.input.first_undecoded.get_or_insert_with(|| {
-                format!(
-                    "the {} at partition {partition}, offset {}: {reason}",
-                    part_name(part),
-                    record.offset
-                )
-            });
+    async fn loaded(&mut self, is_last: bool) -> Result<Loaded, Error> {
+        let mut types =
+            BTreeMap::from([(Column::Headers, Types { seen: self.headers.clone(), ..Types::default() })]);
+        let uses = DECODED.map(|column| self.uses(column));
+        for (index, side) in [&mut self.keys, &mut self.values, &mut self.fields].into_iter().enumerate() {
+            if uses[index] {
+                types.insert(DECODED[index], Box::pin(side.types()).await?);
+            }
         }
-        Ok(content)
+        let Input { partitions, partition_count, since_ms, cut, .. } = self.input;
+        let is_narrowed = !self.source.areas.contains(&crate::rewrite::narrow::Area::ALL);
+        let topic = Topic {
+            types,
+            members: self.members.clone().unwrap_or_default(),
+            problem: self.fields.unusable.first.clone().map(|(_, reason)| reason),
+            is_partial: is_narrowed || partitions < partition_count || since_ms.is_some() || cut.is_some(),
+        };
+        Ok(Loaded { topic, is_last })
     }
 
     /// True if further records cannot change the result. Each check runs the statement, so they become rarer.
@@ -130,15 +289,35 @@ impl<'a> Loader<'a> {
             return Ok(false);
         }
         self.next_check = Some(self.input.records * 4);
-        self.worker.has_enough(self.contents.shapes()).await
+        let loaded = self.loaded(false).await?;
+        self.worker.has_enough(&loaded).await
     }
 
-    /// Ends the topic, and returns what was loaded.
-    pub async fn finish(self) -> Result<Input, Error> {
-        let shapes = Shapes { members: self.members.unwrap_or_default(), ..self.contents.shapes() };
-        self.worker.send(&mut Frame::json(&Loaded { shapes, is_last: true })?).await?;
-        Ok(self.input)
+    /// Ends the topic. Returns what was loaded, and what to add to that if a name turns out to be a field.
+    pub async fn finish(mut self) -> Result<(Input, Unusable), Error> {
+        let loaded = self.loaded(true).await?;
+        self.worker.send(&mut Frame::json(&loaded)?).await?;
+        for side in [&self.keys, &self.values] {
+            match side.integer_bytes() {
+                Some(bytes) => self.input.doubts.push(format!(
+                    "{}: its binary {}s were read as {}-bit integers",
+                    self.source.topic,
+                    part_name(side.part),
+                    8 * bytes
+                )),
+                None => side.unusable.report(&mut self.input),
+            }
+        }
+        let is_reported = self.uses(Column::Value);
+        Ok((self.input, if is_reported { Unusable::default() } else { self.fields.unusable }))
     }
+}
+
+/// The columns of the three sides.
+const DECODED: [Column; 3] = [Column::Key, Column::Value, Column::Fields];
+
+pub(crate) fn envelope(record: &RecordView) -> Option<Envelope<'_>> {
+    Envelope::of(record.value.as_ref()?)
 }
 
 /// Connect's `JsonConverter` writes the tombstone of a flattened Debezium record so, and reads it as null.

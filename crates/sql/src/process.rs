@@ -9,10 +9,9 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 use crate::columns::is_json;
-use crate::describe::Described;
 use crate::engine::Sink;
 use crate::error::Error;
-use crate::fields::Shapes;
+use crate::load::Unusable;
 use crate::plan::Source;
 use crate::supervisor::Limits;
 use crate::table::{Cell, Input};
@@ -42,11 +41,7 @@ fn not_started(reason: &dyn std::fmt::Display) -> Error {
 
 impl Worker {
     /// Also returns the topics whose records it expects, in their order.
-    pub async fn start(
-        sql: &str,
-        limits: Limits,
-        mut describe: impl AsyncFnMut(&str) -> Result<Described, Error>,
-    ) -> Result<(Self, Vec<Source>), Error> {
+    pub async fn start(sql: &str, limits: Limits) -> Result<(Self, Vec<Source>), Error> {
         let mut command = Command::new(std::env::current_exe().map_err(|error| not_started(&error))?);
         command.args(ARGUMENTS).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut child = command.kill_on_drop(true).spawn().map_err(|error| not_started(&error))?;
@@ -56,21 +51,14 @@ impl Worker {
         greeting(&mut output).await?;
         let mut worker = Self { limits, child, input, output, unsent: Vec::new(), body: Vec::new() };
         worker.send(&mut Frame::json(&Request { sql: sql.to_owned(), limits })?).await?;
-        loop {
-            worker.flush().await?;
-            match worker.receive().await? {
-                Some(Reply::Describe(topic)) => {
-                    worker.send(&mut Frame::json(&describe(&topic).await?)?).await?
-                }
-                Some(Reply::Sources(sources)) => return Ok((worker, sources)),
-                _ => return Err(out_of_order()),
-            }
-        }
+        worker.flush().await?;
+        let Some(Reply::Sources(sources)) = worker.receive().await? else { return Err(out_of_order()) };
+        Ok((worker, sources))
     }
 
     /// True if the records so far give all rows of the result.
-    pub async fn has_enough(&mut self, shapes: Shapes) -> Result<bool, Error> {
-        self.send(&mut Frame::json(&Loaded { shapes, is_last: false })?).await?;
+    pub async fn has_enough(&mut self, loaded: &Loaded) -> Result<bool, Error> {
+        self.send(&mut Frame::json(loaded)?).await?;
         self.flush().await?;
         if let Some(Reply::Enough(has_enough)) = self.receive().await? {
             Ok(has_enough)
@@ -112,14 +100,19 @@ impl Worker {
             reply @ (Reply::Sources(_)
             | Reply::Columns(_)
             | Reply::Warning(..)
-            | Reply::Describe(_)
+            | Reply::UsesFields(_)
             | Reply::Enough(_)
             | Reply::Done) => Ok(Some(reply)),
         }
     }
 
     /// Passes the result to the sink, after all topics were sent.
-    pub async fn result(mut self, sink: &mut impl Sink, inputs: &mut [Input]) -> Result<(), Error> {
+    pub async fn result(
+        mut self,
+        sink: &mut impl Sink,
+        loaded: Vec<(Input, Unusable)>,
+    ) -> Result<Vec<Input>, Error> {
+        let (mut inputs, fields): (Vec<_>, Vec<_>) = loaded.into_iter().unzip();
         self.flush().await?;
         let Some(Reply::Columns(columns)) = self.receive().await? else {
             return Err(out_of_order());
@@ -132,11 +125,12 @@ impl Worker {
                     // Warnings belong to topics, and this query has none.
                     None => return Err(Error::Failed(warning)),
                 },
-                Some(_) => return Ok(()),
+                Some(Reply::UsesFields(index)) => fields[index].report(&mut inputs[index]),
+                Some(_) => return Ok(inputs),
                 None => {
                     let values = wire::values(&self.body).zip(&columns);
                     if sink.row(values.map(|(value, (_, json))| cell(value, *json)).collect())?.is_break() {
-                        return Ok(());
+                        return Ok(inputs);
                     }
                 }
             }

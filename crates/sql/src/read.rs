@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::error::Error;
-use crate::load::Loader;
+use crate::load::{Loader, envelope};
 use crate::rewrite::narrow::{self, Area};
 use crate::supervisor::Context;
 use crate::table::Cut;
@@ -15,7 +15,7 @@ use klamm_base::types::{Offset, TimestampMs, TopicPartition};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::offsets::{EARLIEST, LATEST, list_offsets_with};
-use klamm_client::reader::{Extent, Scan, check_topic, identify};
+use klamm_client::reader::{Chunks, Extent, Scan, check_topic, identify};
 use klamm_protocol::batch::RecordView;
 
 /// Time that a partition gets to elect a leader.
@@ -33,7 +33,7 @@ pub(crate) struct Range {
 
 /// The offsets to read of a topic.
 pub(crate) struct Snapshot {
-    pub extents: Vec<Extent>,
+    extents: Vec<Extent>,
     partition_count: usize,
 }
 
@@ -117,6 +117,9 @@ impl Snapshot {
                     break;
                 }
                 loader.input.bytes = bytes;
+                if loader.needs_newest(&record) {
+                    loader.resolve_as(Box::pin(newest_envelope(cluster, extent, range)).await?.as_ref());
+                }
                 loader.add(*partition, &record).await?;
                 if loader.has_enough().await? {
                     break 'pieces;
@@ -135,11 +138,27 @@ impl Snapshot {
     }
 }
 
+/// The record with the newest schema of Connect, which may be outside of the offsets that are read.
+async fn newest_envelope(
+    cluster: &Arc<Cluster>,
+    own: &Extent,
+    range: &Range,
+) -> Result<Option<RecordView>, Error> {
+    let (topic, range) = (&own.partition.topic, Range { since_ms: None, ..range.clone() });
+    let all = Snapshot::take(cluster, topic, &range, &[Area::ALL]).await?.extents;
+    let tails = all.iter().map(|extent| (extent.partition.partition, extent.start..extent.stable)).collect();
+    let mut chunks = Chunks::new(cluster, topic, own.topic_id, Default::default());
+    chunks
+        .newest(tails, |record| envelope(record).is_some())
+        .await
+        .map_err(|failure| unreadable(topic, &failure))
+}
+
 fn length(offsets: &std::ops::Range<Offset>) -> u64 {
     offsets.end.abs_diff(offsets.start)
 }
 
-pub(crate) fn unreadable(topic: &str, failure: &Failure) -> Error {
+fn unreadable(topic: &str, failure: &Failure) -> Error {
     Error::like(failure, format!("cannot read topic {topic}: {failure}"))
 }
 

@@ -65,7 +65,7 @@ pub struct Input {
     pub plain_text: u64,
     /// Records that the table of the newest records lacks because they have no key.
     pub keyless: u64,
-    /// Names in the statement that may not mean what the user expects.
+    /// Names and values that may not mean what the user expects. The first input also has those of no single topic.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub doubts: Vec<String>,
 }
@@ -184,8 +184,8 @@ impl Input {
         warnings
             .into_iter()
             .flatten()
-            .chain(self.doubts.clone())
             .map(|warning| format!("{}: {warning}", self.topic))
+            .chain(self.doubts.clone())
             .collect()
     }
 }

@@ -9,8 +9,7 @@ use rusqlite::types::ValueRef;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
-use crate::fields::Shapes;
-use crate::plan::Source;
+use crate::plan::{Source, Topic};
 use crate::supervisor::Limits;
 
 /// The worker's first line. The program's file may have been replaced by another version.
@@ -33,20 +32,20 @@ pub(crate) struct Request {
 /// The end of a source, or a point at which the worker says whether it has [enough](Reply::Enough).
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) struct Loaded {
-    pub shapes: Shapes,
+    pub topic: Topic,
     pub is_last: bool,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) enum Reply {
-    /// Asks for the [fields](crate::describe::Described) of a topic.
-    Describe(String),
     Enough(bool),
     Sources(Vec<Source>),
     /// The rows follow.
     Columns(Vec<(String, Option<Json>)>),
     /// With the index of its source. It follows the columns, and precedes the rows that it concerns.
     Warning(usize, String),
+    /// Like a warning, for a source in which a name has turned out to be a field.
+    UsesFields(usize),
     Done,
     Failed(Error),
 }

@@ -10,16 +10,16 @@ use std::time::Duration;
 
 use rusqlite::Connection;
 use rusqlite::types::Value;
+use sqlite3_parser::Bump;
 
-use crate::columns::JSON_TYPE;
 use crate::database::{self, Tables};
 use crate::error::Error;
-use crate::fields::Topic;
 use crate::functions::exact::{show_decimal, unpack_decimal};
-use crate::functions::{SKIPPED, show_time};
-use crate::plan::{plan, restrict};
-use crate::rewrite::{Rewritten, rewrite};
+use crate::functions::{forget_warnings, take_warnings, time};
+use crate::plan::Topic;
+use crate::rewrite::{Plan, Rewritten, Shown};
 use crate::supervisor::Limits;
+use crate::syntax;
 use crate::wire::{self, BUFFER_BYTES, Frame, GREETING, Json, Loaded, Reply, Request};
 use klamm_base::process::end::{FAILED, PANICKED, end};
 
@@ -77,37 +77,35 @@ fn serve(output: &Output) -> Result<(), Error> {
     thread::Builder::new().spawn(move || watch(&watched, limits))?;
     let mut waiting = Some(await_input(input)?);
     let mut database = database::open(limits)?;
-    let mut topics = plan(&mut database, &sql, |topic| {
-        output.reply(&Reply::Describe(topic.to_owned()))?;
-        next_message(&mut waiting, |_| Ok(()))
-    })?;
-    let sources: Vec<_> = topics.iter().map(|topic| topic.source.clone()).collect();
-    output.reply(&Reply::Sources(sources.clone()))?;
-    for (source, topic) in sources.iter().zip(&mut topics) {
-        let mut tables = Tables::new(&database, source)?;
-        loop {
-            let Loaded { shapes, is_last } =
+    let arena = Bump::new();
+    let statement = syntax::parse(&arena, &sql)?;
+    let (plan, mut topics) = (Plan::new(&database, &statement)?, Vec::new());
+    output.reply(&Reply::Sources(plan.sources.clone()))?;
+    for (index, source) in plan.sources.iter().enumerate() {
+        let mut tables = Tables::new(&database, index, source)?;
+        topics.push(loop {
+            let Loaded { topic, is_last } =
                 next_message(&mut waiting, |row| tables.insert(wire::values(row)))?;
-            topic.shapes = shapes;
             if is_last {
-                break;
+                break topic;
             }
-            output.reply(&Reply::Enough(has_enough(&database, &sql, topic)?))?;
-        }
+            output.reply(&Reply::Enough(has_enough(&database, &plan, topic)?))?;
+        });
         tables.finish()?;
-        topic.add_fields(&database)?;
     }
-    let rewritten = rewrite(&database, &sql, &topics)?;
-    database::index(&database, &topics, &rewritten.joined)?;
-    restrict(&mut database, &sources)?;
-    execute(&database, &sql, rewritten, limits, output)
+    let rewritten = plan.rewrite(&database, &topics)?;
+    database::index(&database, &rewritten.joined)?;
+    database::restrict(&mut database)?;
+    // They may be about rows that the statement excludes.
+    forget_warnings();
+    execute(&database, rewritten, limits, output)
 }
 
 /// Passes on the rows before the next message.
-fn next_message<T: serde::de::DeserializeOwned>(
+fn next_message(
     waiting: &mut Option<JoinHandle<BufReader<Stdin>>>,
     mut row: impl FnMut(&[u8]) -> Result<(), Error>,
-) -> Result<T, Error> {
+) -> Result<Loaded, Error> {
     let mut input = waiting.take().and_then(|thread| thread.join().ok()).unwrap_or_else(|| end(PANICKED));
     let mut body = Vec::new();
     while receive(&mut input, &mut body).map(|()| wire::is_row(&body))? {
@@ -117,11 +115,13 @@ fn next_message<T: serde::de::DeserializeOwned>(
     Ok(serde_json::from_slice(&body).map_err(io::Error::from)?)
 }
 
-fn has_enough(database: &Connection, sql: &str, topic: &Topic) -> Result<bool, Error> {
-    topic.add_fields(database)?;
-    let sql = rewrite(database, sql, std::slice::from_ref(topic))?.sql;
+fn has_enough(database: &Connection, plan: &Plan<'_>, topic: Topic) -> Result<bool, Error> {
+    // Later records may bring a field, or change its type.
+    let Ok(Rewritten { sql, needs_all: false, .. }) = plan.rewrite(database, &[topic]) else {
+        return Ok(false);
+    };
     let rows: u32 = database.query_row(&format!("SELECT count(*) FROM ({sql})"), [], |row| row.get(0))?;
-    topic.drop_fields(database).map(|()| Some(rows) == topic.source.enough)
+    Ok(Some(rows) == plan.sources[0].enough)
 }
 
 /// Gives the input back when it has more, and exits at its end: a parent that is killed cannot kill its worker, but
@@ -144,58 +144,46 @@ fn watch(output: &Output, limits: Limits) {
     }
 }
 
-/// True if the statement has a compound SELECT, whose columns have the declared types of only one of its parts.
-fn has_compound(database: &Connection, sql: &str) -> Result<bool, Error> {
-    const DETAIL: usize = 3;
-    // A statement may follow empty ones, and then cannot be explained.
-    let Ok(mut plan) = database.prepare(&format!("EXPLAIN QUERY PLAN {sql}")) else { return Ok(true) };
-    let mut steps = plan.raw_query();
-    while let Some(step) = steps.next()? {
-        let detail = step.get_ref(DETAIL)?.as_str().unwrap_or_default();
-        if ["COMPOUND QUERY", "MERGE (", "RECURSIVE STEP"].iter().any(|start| detail.starts_with(start)) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
 fn execute(
     database: &Connection,
-    sql: &str,
-    rewritten: Rewritten<'_>,
+    rewritten: Rewritten,
     limits: Limits,
     output: &Output,
 ) -> Result<(), Error> {
-    // The user's statement names the columns.
-    let statement = database.prepare(sql)?;
-    let has_json = statement.columns().any(|column| column.decl_type() == Some(JSON_TYPE));
-    let json = if has_json && has_compound(database, sql)? { Json::Structures } else { Json::All };
-    let columns = statement
-        .columns()
-        .map(|column| (column.name().to_owned(), (column.decl_type() == Some(JSON_TYPE)).then_some(json)));
-    let (mut columns, mut types): (Vec<_>, _) = (columns.collect(), rewritten.types);
-    types.resize(columns.len(), Default::default());
-    for ((_, json), _) in columns.iter_mut().zip(&types).filter(|(_, kind)| kind.scale().is_some()) {
-        *json = Some(Json::Decimals);
-    }
     let mut statement = database.prepare(&rewritten.sql)?;
-    output.reply(&Reply::Columns(columns))?;
-    let warn = |(topic, warning): &(usize, String)| output.reply(&Reply::Warning(*topic, warning.clone()));
-    rewritten.warnings.iter().try_for_each(warn)?;
-    let (mut rows, mut frame, mut skipped) = (statement.raw_query(), Frame::default(), None);
+    let own = || {
+        (0..statement.column_count())
+            .map(|index| (statement.column_name(index).unwrap_or_default().to_owned(), Shown::Plain(None)))
+    };
+    let columns = rewritten.columns.unwrap_or_else(|| own().collect());
+    let json = |shown| match shown {
+        Shown::Plain(json) => json,
+        Shown::Decimal(_) => Some(Json::Decimals),
+        Shown::Time(_) => None,
+    };
+    output
+        .reply(&Reply::Columns(columns.iter().map(|(name, shown)| (name.clone(), json(*shown))).collect()))?;
+    rewritten.with_fields.into_iter().try_for_each(|source| output.reply(&Reply::UsesFields(source)))?;
+    rewritten
+        .warnings
+        .into_iter()
+        .try_for_each(|(source, text)| output.reply(&Reply::Warning(source, text)))?;
+    let (mut rows, mut frame) = (statement.raw_query(), Frame::default());
     loop {
         let row = rows.next()?;
-        if skipped.is_none() {
-            skipped = SKIPPED.get();
-            skipped.map(warn).transpose()?;
-        }
+        take_warnings().into_iter().try_for_each(|text| output.reply(&Reply::Warning(0, text)))?;
         let Some(row) = row else { return Ok(()) };
-        for (index, kind) in types.iter().enumerate() {
+        for (index, (_, shown)) in columns.iter().enumerate() {
             let value = row.get_ref(index)?;
-            let shown = value.as_blob().ok().and_then(|packed| match kind.scale() {
-                Some(scale) => Some(Value::Text(show_decimal(&unpack_decimal(packed)?, scale))),
-                None => show_time(packed, kind.time()?),
-            });
+            let shown = match *shown {
+                Shown::Plain(_) => None,
+                Shown::Decimal(scale) => value
+                    .as_blob()
+                    .ok()
+                    .and_then(unpack_decimal)
+                    .map(|exact| Value::Text(show_decimal(&exact, scale))),
+                Shown::Time(unit) => time::show(value, unit),
+            };
             frame.push(shown.as_ref().map_or(value, Into::into));
             if frame.size() > limits.value_bytes() {
                 return Err(Error::Size);

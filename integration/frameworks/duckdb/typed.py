@@ -1,4 +1,4 @@
-"""Writes seeded rows with Confluent's three serializers, and compares klamm's values with the original ones.
+"""Writes seeded rows with Confluent's three serializers and as plain JSON, and compares klamm's values with them.
 
 DuckDB answers random queries from the rows themselves. Each topic has two schema versions: the second adds `channel`.
 """
@@ -6,6 +6,7 @@ DuckDB answers random queries from the rows themselves. Each topic has two schem
 from __future__ import annotations
 
 import datetime as dt
+import itertools
 import json
 import math
 import random
@@ -40,7 +41,8 @@ COLUMNS = {
 }
 GROUPS = ["{country}", "{channel}", "{due}", "{fee} % 3", "cast({paid_at} as date)", "{amount} > 100"]
 NUMBERS = ["{amount}", "{fee}", "{rate}", "{amount} * (1 - 0.07)", "{amount} - {fee}"]
-NUMBERS += ["coalesce({amount}, 0)", "-({amount})"]
+NUMBERS += ["coalesce({amount}, 0)", "-({amount})", "{amount} / 3", "{due} - date '2026-01-01'"]
+GROUPS += ["date_trunc('day', {paid_at})", "extract(week from {due})", "cast({due} + interval '2' month as date)"]
 # Paths for the JSON of Confluent's tools, and what they mean.
 RELEASED = {
     "avro": [
@@ -55,10 +57,11 @@ RELEASED = {
 
 
 def make_row(chance, number):
+    cents = chance.randrange(-50, 900) * 100 + chance.choice([0, chance.randrange(100)])
     row = {
         "order_id": chance.choice([0, 2**53]) + number * 97,
         "country": chance.choice(["DE", "FR", "日本", None]),
-        "amount": Decimal(chance.randrange(-5_000, 90_000)).scaleb(-2) if number % 7 else None,
+        "amount": Decimal(cents).scaleb(-2) if number % 7 else None,
         "fee": chance.randrange(200) if number % 5 else None,
         "rate": chance.uniform(-1, 1),
         "due": dt.date(2025, 12, 20) + dt.timedelta(chance.randrange(30)),
@@ -110,6 +113,37 @@ def json_schema(registry, names):
     return JSONSerializer(json.dumps(schema), registry, lambda row, _: json.loads(json.dumps(row, default=convert)))
 
 
+def javascript(_registry, _names):
+    """JSON.stringify writes 25.00 as 25, and leaves out what is undefined. The producers are in several zones."""
+
+    def convert(value):
+        if isinstance(value, Decimal):
+            return int(value) if value == int(value) else float(value)
+        if isinstance(value, dt.datetime):
+            return value.astimezone(dt.timezone(dt.timedelta(hours=next(zones)))).isoformat().replace("+00:00", "Z")
+        return str(value)
+
+    zones = itertools.cycle([0, 2, -7])
+    return lambda row, _: json.dumps({name: one for name, one in row.items() if one is not None}, default=convert)
+
+
+def python(_registry, _names):
+    """Decimals become strings, and timestamps have a space."""
+    return lambda row, _: json.dumps(row, default=str)
+
+
+def clashes(chance):
+    """Queries in which a field's name is also that of an alias or of another column."""
+    name, fee = chance.choice(["fee", "country", "due", "paid_at"]), chance.randrange(200)
+    return [
+        f"select count(*) from (select {name} from {{t}}) where {name} in (select {name} from {{t}} where fee > {fee})",
+        f"with w(fee) as (values ({fee}), (999)) select fee from w where fee in (select fee from {{t}})",
+        f"select 0 as fee, count(*) from {{t}} where fee > {fee}",
+        f"select count(*) from {{t}} a where exists (select 1 from {{t}} where {name} > a.{name} and fee < {fee})",
+        f"select {name}, count(*) as rate from {{t}} group by 1 having rate > 1 order by rate, 1 nulls first",
+    ]
+
+
 def condition(chance, rows):
     name = chance.choice(list(COLUMNS))
     values = sorted(chance.sample([row[name] for row in rows if row.get(name) is not None], 2))
@@ -132,6 +166,7 @@ def query(chance, rows):
         f"select {{order_id}}, sum({number}) over (order by {field} nulls first) from {{t}} {where} order by 1",
         f"select count(*), sum(y.a) from ({part} {where}) x left join ({part}) y on x.f = y.f",
         f"{part} except {part} {where} order by 1 nulls first, 2 nulls first",
+        f"select count(*) from {{t}} where {field} >= (select max({field}) from {{t}} {where})",
     ]
     return chance.choice(queries)
 
@@ -144,7 +179,7 @@ def is_same(actual, expected, is_exact=True):
     if isinstance(expected, dt.date):
         return actual == str(expected)
     if isinstance(expected, float) or (isinstance(expected, Decimal) and not is_exact):
-        return math.isclose(actual, expected, rel_tol=1e-11, abs_tol=1e-11)
+        return math.isclose(float(actual), expected, rel_tol=1e-11, abs_tol=1e-11)
     return actual == expected
 
 
@@ -153,7 +188,8 @@ def compare(binary, bootstrap, url, count="25", seed="1"):
         command = [binary, *arguments, "-b", bootstrap, "--schema-registry", url]
         done = subprocess.run(command, input=lines, capture_output=True, text=True, check=False)
         assert done.returncode == 0, (arguments, done.stderr)
-        assert warning in done.stderr if warning else "Warning" not in done.stderr, (arguments, done.stderr)
+        warnings = [line for line in done.stderr.splitlines() if "Warning" in line and "ordered as numbers" not in line]
+        assert warning in done.stderr if warning else not warnings, (arguments, done.stderr)
         return done.stdout
 
     def parsed(lines):
@@ -172,7 +208,7 @@ def compare(binary, bootstrap, url, count="25", seed="1"):
     texts = [[None if row.get(name) is None else str(row[name]) for name in COLUMNS] for row in rows]
     database.executemany(f"insert into t values ({', '.join('?' * len(COLUMNS))})", texts)
     producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True})
-    for make in [avro, protobuf, json_schema]:
+    for make in [avro, protobuf, json_schema, javascript, python]:
         topic = make.__name__
         for version in [rows[: ROWS // 2], rows[ROWS // 2 :]]:
             serialize = make(registry, list(version[0]))
@@ -183,8 +219,12 @@ def compare(binary, bootstrap, url, count="25", seed="1"):
         for _ in range(int(count)):
             text, form = query(chance, rows), chance.choice(["{}", "value->>'{}'", "json_extract(value, '$.{}')"])
             own = text.format(t=topic, **{name: form.format(name) for name in COLUMNS})
-            # JSON Schema has no decimal type, so products are doubles.
-            check(own, text.format(t="t", **{name: name for name in COLUMNS}), is_exact=make != json_schema)
+            # JSON has no decimal type, so products are doubles.
+            check(own, text.format(t="t", **{name: name for name in COLUMNS}), is_exact=make in (avro, protobuf))
+        for text in clashes(chance):
+            check(text.format(t=topic), text.format(t="t"))
+        if topic not in RELEASED:
+            continue
         for own, reference in RELEASED[topic]:
             check(f"select {own} from {topic}", f"select {reference} from t")
         klamm("produce", topic, lines=klamm("consume", topic, "--partition=0", f"--max-messages={ROWS}") + "\n")

@@ -108,7 +108,7 @@ pub fn shape(message: &MessageDescriptor, nesting: &mut Nesting) -> Shape {
         (DATE, _) => Shape::Time(Temporal::DATE),
         (TIME_OF_DAY, _) => Shape::Time(TIME),
         ("google.protobuf.Timestamp", _) => Shape::Time(time::Kind::Utc.with_digits(0)),
-        ("google.protobuf.Duration", _) => Shape::text("0s"),
+        ("google.protobuf.Duration", _) => Shape::Time(time::Kind::Duration.with_digits(0)),
         (_, Form::Formatted) => Shape::TEXT,
         (_, Form::Variant | Form::Any) => Shape::Any,
         (_, Form::Unwrapped) => nesting.enter(Some(name), 1, |nesting| {

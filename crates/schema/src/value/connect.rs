@@ -162,6 +162,10 @@ impl<'a> Envelope<'a> {
         self.schema.get()
     }
 
+    pub fn payload(&self) -> &'a str {
+        self.payload.get()
+    }
+
     pub fn shape(&self) -> Shape {
         let payload = Json::parse(self.schema(), Dialect::Standard)
             .map(|schema| describe(&schema, &mut Nesting::default()));

@@ -195,9 +195,9 @@ impl Shape {
             // A logical type that is added later applies to the old numbers too, as for a consumer.
             (Self::Integer, Self::Ticks(time)) | (Self::Ticks(time), Self::Integer) => Self::Ticks(time),
             (Self::Ticks(old) | Self::Time(old), Self::Ticks(new) | Self::Time(new)) => {
-                use super::time::Kind::{Date, TimeOfDay};
+                use super::time::Kind::Date;
                 let kind = if new.kind == Date { old.kind } else { new.kind };
-                if (old.kind == TimeOfDay) == (new.kind == TimeOfDay) {
+                if old.kind.is_comparable(new.kind) {
                     Self::Time(kind.with_digits(old.digits.max(new.digits)))
                 } else {
                     Self::Any

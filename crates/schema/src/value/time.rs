@@ -1,8 +1,8 @@
-//! Dates, times of day and timestamps, between a count of ticks and ISO 8601.
+//! Dates, times of day, timestamps and durations, between a count of ticks and their text.
 
-use jiff::SignedDuration;
 use jiff::civil::{DateTime, Time};
 use jiff::fmt::temporal::Pieces;
+use jiff::{SignedDuration, Span, SpanRelativeTo};
 use serde::{Deserialize, Serialize};
 
 const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
@@ -16,6 +16,8 @@ pub enum Kind {
     /// A timestamp without a time zone.
     Local,
     Utc,
+    /// Written in seconds, as in Protobuf's JSON.
+    Duration,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -30,20 +32,33 @@ impl Kind {
         Temporal { kind: self, digits }
     }
 
+    pub fn is_instant(self) -> bool {
+        matches!(self, Self::Date | Self::Local | Self::Utc)
+    }
+
+    pub fn is_comparable(self, other: Self) -> bool {
+        self == other || self.is_instant() && other.is_instant()
+    }
+
     pub fn example(self) -> &'static str {
         match self {
             Self::Date => "2026-01-31",
             Self::TimeOfDay => "12:00:00",
             Self::Local => "2026-01-31T12:00:00",
             Self::Utc => "2026-01-31T12:00:00Z",
+            Self::Duration => "1.500s",
         }
     }
 
-    /// Nanoseconds since midnight, or since 1970 in UTC, which is the default zone. Also tells if the text has a zone.
+    /// Nanoseconds of a duration, since midnight, or since 1970 in UTC, which is the default zone. Also tells if the text has a zone.
     pub fn parse(self, text: &str) -> Option<(i128, bool)> {
         // jiff would read second 60 as 59, and plain digits as a date or an hour.
         if text.contains(":60") {
             return None;
+        }
+        if self == Self::Duration {
+            let with_days = |_| text.parse::<Span>()?.to_duration(SpanRelativeTo::days_are_24_hours());
+            return Some((text.parse::<SignedDuration>().or_else(with_days).ok()?.as_nanos(), false));
         }
         if self == Self::TimeOfDay {
             if text.trim_end_matches(['0', ':', '.']) == "24" && text.starts_with("24:00") {
@@ -79,20 +94,27 @@ impl Temporal {
 
     /// Uses more digits where the value needs them.
     pub fn format_nanos(self, nanos: i128) -> Option<String> {
-        let (seconds, fraction) = (i64::try_from(nanos.div_euclid(SECOND)).ok()?, nanos.rem_euclid(SECOND));
-        let at = EPOCH.checked_add(SignedDuration::from_secs(seconds)).ok().filter(|at| at.year() >= 0)?;
-        let mut text = match self.kind {
-            Kind::Date => return Some(at.date().to_string()),
-            Kind::TimeOfDay if nanos == DAY => "24:00:00".to_owned(),
-            Kind::TimeOfDay => (0..DAY).contains(&nanos).then(|| at.time().to_string())?,
-            Kind::Local | Kind::Utc => at.to_string(),
+        let at = || {
+            let seconds = SignedDuration::from_secs(nanos.div_euclid(SECOND).try_into().ok()?);
+            EPOCH.checked_add(seconds).ok().filter(|at| at.year() >= 0)
         };
-        let fraction = format!("{fraction:09}");
+        let mut text = match self.kind {
+            Kind::Date => return Some(at()?.date().to_string()),
+            Kind::TimeOfDay if nanos == DAY => "24:00:00".to_owned(),
+            Kind::TimeOfDay => at().filter(|_| (0..DAY).contains(&nanos))?.time().to_string(),
+            Kind::Local | Kind::Utc => at()?.to_string(),
+            Kind::Duration if nanos < 0 => {
+                return Some(format!("-{}", self.format_nanos(nanos.checked_neg()?)?));
+            }
+            Kind::Duration => (nanos / SECOND).to_string(),
+        };
+        let fraction = format!("{:09}", nanos.rem_euclid(SECOND));
         let digits = fraction.trim_end_matches('0').len().next_multiple_of(3).max(self.digits.into());
         if digits > 0 {
             text.extend([".", &fraction[..digits]]);
         }
         text.extend((self.kind == Kind::Utc).then_some('Z'));
+        text.extend((self.kind == Kind::Duration).then_some('s'));
         Some(text)
     }
 

@@ -8,7 +8,8 @@ use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, Result};
 
 use super::exact::{nearest, quotient};
-use super::{PURE, failed, number, packed, to_decimal};
+use super::number::{number, packed, to_decimal};
+use super::{PURE, failed};
 use crate::supervisor::Limits;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -139,6 +140,9 @@ impl Values {
 }
 
 fn real(call: &Context<'_>) -> Result<Option<f64>> {
+    if let packed @ ValueRef::Blob(_) = call.get_raw(0) {
+        return Ok(Some(nearest(&to_decimal(packed)?)));
+    }
     rusqlite::types::FromSql::column_result((&number(call.get_raw(0))?).into())
         .map_err(|error| failed(error.to_string()))
 }

@@ -1,4 +1,4 @@
-//! Decimals and times inside SQLite, which has neither: blobs whose bytes sort as the values do.
+//! Decimals inside SQLite, which has none: blobs whose bytes sort as the values do.
 //!
 //! Equal values have equal bytes, so comparisons, sorts, groups, `DISTINCT` and indexes need no help.
 
@@ -10,8 +10,6 @@ use klamm_schema::value::decimal;
 const NEGATIVE: u8 = 0;
 const ZERO: u8 = 1;
 const POSITIVE: u8 = 2;
-/// Longer than a time.
-const PLACEHOLDER_PREFIX_BYTES: usize = 17;
 
 /// The sign, the position of the point, the digits without trailing zeros, and a terminator. All but the sign is inverted for
 /// a negative number.
@@ -60,30 +58,6 @@ pub fn quotient(dividend: BigDecimal, divisor: BigDecimal) -> f64 {
         dividend.with_scale(scale).into_bigint_and_exponent().0 / divisor,
         scale - own_scale,
     ))
-}
-
-pub fn pack_time(nanos: i128) -> Vec<u8> {
-    (nanos ^ i128::MIN).to_be_bytes().into()
-}
-
-pub fn unpack_time(bytes: &[u8]) -> Option<i128> {
-    Some(i128::from_be_bytes(bytes.try_into().ok()?) ^ i128::MIN)
-}
-
-/// True for a text that stands for no time, such as a blank or the `'none'` of `coalesce(paid, 'none')`. A text with digits may be a
-/// time in an unknown format.
-pub fn is_placeholder(text: &str) -> bool {
-    !text.contains(|character: char| character.is_ascii_digit())
-}
-
-/// It sorts before or after all times, as it does among their texts.
-pub fn pack_placeholder(text: &str) -> Vec<u8> {
-    [&[if text < "0" { 0x01 } else { 0xfe }; PLACEHOLDER_PREFIX_BYTES], text.as_bytes()].concat()
-}
-
-pub fn unpack_placeholder(bytes: &[u8]) -> Option<&str> {
-    let text = str::from_utf8(bytes.get(PLACEHOLDER_PREFIX_BYTES..)?).ok()?;
-    (pack_placeholder(text) == bytes).then_some(text)
 }
 
 #[cfg(test)]

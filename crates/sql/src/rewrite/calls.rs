@@ -1,310 +1,381 @@
-//! Calls of functions, and their windows.
+//! Applies a function or an operator by its [signature](super::signatures).
 
-use sqlite3_parser::ast::{
-    Distinctness, Expr, FrameBound, FrameMode, FunctionCallOrder, FunctionTail, Id, Over, SortedColumn,
-    Window,
-};
+use sqlite3_parser::ast::{Distinctness, Expr, FunctionCallOrder, FunctionTail};
 
-use super::compare::Test;
-use super::{Result, Rewriter, Term, Type, folded, listed, optional, refuse};
-use klamm_schema::value::Shape;
-use klamm_schema::value::time::Kind;
+use super::casts::interval;
+use super::names::Stage;
+use super::signatures::{AGGREGATES, Gives, SIGNATURES, Takes, advice, is_among, named, parameters};
+use super::term::{CLOCK, DURATION, TIMESTAMP};
+use super::unify::{unify, widest};
+use super::{Origin, Result, Rewriter, Term, Type, refuse};
+use crate::functions::time::{self, DAY, SECOND};
+use klamm_schema::value::decimal;
+use klamm_schema::value::time::{Kind, Temporal};
 
-const AGGREGATES: &str = "avg count group_concat json_group_array json_group_object jsonb_group_array jsonb_group_object max median min \
-    percentile percentile_cont percentile_disc stddev stddev_pop stddev_samp string_agg sum total";
-/// Functions from text to text, from numbers to a number, and from anything to a number.
-const OF_TEXT: &str =
-    "concat concat_ws group_concat lower ltrim replace rtrim string_agg substr substring trim upper";
-const OF_NUMBERS: &str = "abs ceil floor median round sign total";
-const COUNTS: &str = "dense_rank glob instr length like ntile rank regexp row_number";
+/// Functions of other dialects, and what to write instead.
+const SPELLINGS: [(&str, &str); 5] = [
+    ("now getdate", "current_timestamp"),
+    ("year month day hour minute date_part", "extract(year from …)"),
+    ("greatest least", "max(…) or min(…)"),
+    ("to_char date_format", "strftime('%Y-%m-%d', …)"),
+    ("to_timestamp from_unixtime", "datetime(seconds, 'unixepoch')"),
+];
 
-/// Functions that return one of their first argument's values.
-const PICKING: &str = "first_value lag last_value lead max min nth_value";
-
-fn is_among(names: &str, name: &str) -> bool {
-    names.split(' ').any(|known| known == name)
+/// What surrounds the arguments of an aggregate or a window function.
+#[derive(Default)]
+struct Clauses {
+    is_distinct: bool,
+    order: String,
+    after: String,
+    is_aggregate: bool,
 }
 
-/// The index of the first modifier among the arguments of a date function.
-fn first_modifier(name: &str) -> Option<usize> {
-    is_among("date datetime julianday strftime time unixepoch", name)
-        .then(|| usize::from(name == "strftime") + 1)
+fn unknown<T>(name: &str) -> Result<T> {
+    let known = SIGNATURES.iter().flat_map(|(names, ..)| names.split(' '));
+    let spelling = SPELLINGS.iter().find(|(names, _)| is_among(names, name)).map(|(_, spelling)| *spelling);
+    let advice = spelling.or_else(|| klamm_base::text::closest(name, known, name.len() / 4));
+    refuse(format!(
+        "no such function: {name}{}",
+        advice.map(|advice| format!(". Try {advice}")).unwrap_or_default()
+    ))
 }
 
-impl<'a> Rewriter<'a, '_> {
+impl<'a> Rewriter<'a> {
     pub(super) fn call(
         &mut self,
-        name: &Id<'_>,
+        name: &str,
         distinct: Option<Distinctness>,
-        arguments: &[Expr<'_>],
-        order: Option<&FunctionCallOrder<'_>>,
-        tail: Option<&FunctionTail<'_>>,
+        arguments: &'a [Expr<'a>],
+        order: Option<&'a FunctionCallOrder<'a>>,
+        tail: Option<&'a FunctionTail<'a>>,
     ) -> Result<Term<'a>> {
-        let (mut name, mut terms, outer) = (folded(name.0), Vec::new(), self.is_in_modifier);
+        let over = tail.and_then(|tail| tail.over_clause);
+        let is_aggregate =
+            is_among(AGGREGATES, name) && (arguments.len() < 2 || !matches!(name, "min" | "max"));
+        let (stage, outer) = (self.scope().stage, self.is_in_modifier);
+        if is_aggregate && over.is_none() {
+            self.scope().stage = Stage::Rows;
+        }
+        let moment = named(name)
+            .next()
+            .and_then(|(_, takes, ..)| takes.iter().position(|takes| *takes == Takes::Moment));
+        let mut terms = Vec::new();
         for (index, argument) in arguments.iter().enumerate() {
-            self.is_in_modifier = first_modifier(&name).is_some_and(|first| index >= first);
+            self.is_in_modifier = moment.is_some_and(|moment| index > moment);
             terms.push(if name.starts_with("json") { self.document(argument) } else { self.term(argument) }?);
         }
         self.is_in_modifier = outer;
-        let is_aggregate = tail.is_some() || is_among(AGGREGATES, &name);
-        self.has_aggregate |= is_aggregate;
-        if let ("json_extract", [json, path]) = (&*name, &terms[..])
-            && let Some(scalar) = self.typed_scalar(json, path)?
-        {
-            return Ok(scalar);
-        }
-        let kind = self.convert_arguments(&mut name, &mut terms)?;
-        let alternatives = match &*name {
-            "coalesce" | "ifnull" => &terms[..],
-            "iif" | "if" => terms.get(1..).unwrap_or_default(),
-            name => &terms[..terms.len().min(is_among(PICKING, name).into())],
+        terms.extend((moment == Some(terms.len())).then(|| Term::string("now".to_owned(), Type::Text)));
+        let mut clauses = Clauses {
+            is_distinct: distinct == Some(Distinctness::Distinct),
+            order: self.order(order.map(|FunctionCallOrder::SortList(columns)| *columns), &mut Self::term)?,
+            after: String::new(),
+            is_aggregate: is_aggregate || over.is_some(),
         };
-        let origin = (kind == Type::Unknown).then(|| self.sampled_origin(alternatives)).flatten();
-        let name = crate::database::quoted(&name);
-        if !is_aggregate
-            && let [first, rest @ ..] = &terms[..]
-            && rest.iter().all(|term| term.literal.is_some())
-        {
-            let rest: String = rest.iter().map(|term| format!(", {}", term.sql)).collect();
-            return Ok(first.wrap(&format!("{name}("), &format!("{rest})"), kind));
-        }
-        let order = self.order(order.map(|FunctionCallOrder::SortList(columns)| *columns), Self::term)?;
-        let mut sql = format!("{name}({} {}{order})", optional(distinct.as_ref()), listed(&terms));
         if let Some(filter) = tail.and_then(|tail| tail.filter_clause) {
-            sql += &format!(" FILTER ({})", self.clause("WHERE", Some(filter))?);
+            clauses.after += &format!(" FILTER ({})", self.condition("WHERE", Some(filter))?);
         }
-        match tail.and_then(|tail| tail.over_clause) {
-            Some(Over::Name(name)) => sql += &format!(" OVER {name}"),
-            Some(Over::Window(window)) => sql += &format!(" OVER {}", self.window(window)?),
-            None => {}
+        if let Some(over) = over {
+            clauses.after += &format!(" OVER {}", self.window(over)?);
         }
-        Ok(Term { origin, ..Term::new(sql, kind) })
+        self.scope().stage = stage;
+        self.found.has_aggregate |= clauses.is_aggregate;
+        self.uses.aggregate |= clauses.is_aggregate;
+        match (name, &terms[..], tail) {
+            ("json_extract", [json, path], None) => self.json_extract(json, path),
+            ("interval", _, None) => self.typed(interval(&terms)),
+            ("nullif", [one, other], None) => Ok(self.nullif(one, other)),
+            ("nullif", ..) => refuse("nullif takes two arguments"),
+            _ => self.apply_with(name, &terms, &clauses),
+        }
     }
 
-    /// Returns the type of the result. The function may be replaced by an exact one.
-    fn convert_arguments(&mut self, name: &mut String, terms: &mut Vec<Term<'a>>) -> Result<Type<'a>> {
-        let first = terms.first().map(|term| term.kind).unwrap_or_default();
-        let each = |terms: &mut [Term<'a>], convert: fn(&Term<'a>) -> Term<'a>| {
-            terms.iter_mut().for_each(|term| *term = convert(term))
+    fn nullif(&mut self, one: &Term<'a>, other: &Term<'a>) -> Term<'a> {
+        let sql = match self.compare(one, "=", other) {
+            Ok(test) if test != format!("{} = {}", one.sql, other.sql) => {
+                format!("iif({test}, NULL, {})", one.sql)
+            }
+            // Values without a common type differ.
+            _ => format!("nullif({}, {})", one.sql, other.sql),
         };
-        Ok(match (name.as_str(), &mut terms[..]) {
-            ("count", _) => Type::Number,
-            ("sum" | "avg" | "stddev" | "stddev_pop" | "stddev_samp", [term]) => {
-                *term = summand(term)?;
-                let kind = if name == "sum" && first.scale().is_some() { first } else { Type::Number };
-                if !name.starts_with("stddev") {
-                    name.insert_str(0, "klamm_");
-                }
-                kind
+        Term { origin: None, embedded: None, ..one.named(sql) }
+    }
+
+    pub(super) fn apply(&mut self, name: &str, terms: &[Term<'a>]) -> Result<Term<'a>> {
+        let arithmetic = match terms {
+            [left, right] if is_among("+ - * / %", name) => self.arithmetic(left, name, right),
+            _ => return self.apply_with(name, terms, &Clauses::default()),
+        };
+        self.typed(arithmetic)
+    }
+
+    fn arithmetic(&mut self, left: &Term<'a>, operator: &str, right: &Term<'a>) -> Result<Term<'a>> {
+        if left.kind == Type::Null || right.kind == Type::Null {
+            // An operand may be the aggregate that makes this one row.
+            return Ok(Term::new(format!("({} {operator} {})", left.sql, right.sql), Type::Null));
+        }
+        if let Some(constant) = fold(left, operator, right) {
+            return Ok(constant);
+        }
+        let mut terms = [left.clone(), right.clone()];
+        let mut result = self.apply_with(operator, &terms, &Clauses::default())?;
+        if !matches!(result.kind, Type::Integer | Type::Real | Type::Number)
+            || !terms.iter().all(Term::may_be_number)
+        {
+            return Ok(result);
+        }
+        terms = terms.map(|term| term.number(true));
+        match (operator, terms[0].kind, terms[1].kind) {
+            ("+" | "-", Type::Epoch(one), Type::Epoch(other)) if one.tick() != other.tick() => {
+                return refuse(
+                    "these times have different units: convert both with unixepoch(…) or cast(… as timestamp)",
+                );
             }
-            ("median", [term]) if first == Type::Unknown => {
-                *term = term.number_or("NULL");
-                Type::Number
+            // Only a constant is surely a duration: the difference of two times is no time.
+            ("+" | "-", Type::Epoch(unit), Type::Integer) if !right.sql.contains(char::is_alphabetic) => {
+                result.kind = Type::Epoch(unit)
             }
-            ("abs", _) if first.scale().is_some() => {
-                name.insert_str(0, "klamm_");
-                first
-            }
-            ("floor" | "ceil", _) if first.scale().is_some() => Type::Decimal(0),
-            // The shortest form of a quotient is exact if it ends in a half.
-            ("round", [value, ..]) if first.scale().is_some() || value.sql.contains("klamm_divide(") => {
-                name.insert_str(0, "klamm_");
-                terms.resize(2, Term::new("0".to_owned(), Type::Number));
-                Type::Decimal(terms[1].sql.parse().unwrap_or(0))
-            }
-            ("min" | "max", all) => {
-                each(all, ordered);
-                self.unify(all)?
-            }
-            ("coalesce" | "ifnull" | "first_value" | "last_value", all) => self.unify(all)?,
-            ("nullif", all)
-                if all.iter().any(|term| term.kind.is_packed())
-                    && all.iter().all(|term| term.literal.as_deref() != Some("")) =>
-            {
-                self.compare(all, Test::Equality)?;
-                all[0].kind
-            }
-            ("nullif", all @ [_, _]) => {
-                each(all, Term::native);
-                all[0].kind
-            }
-            ("iif" | "if" | "lag" | "lead" | "nth_value", all) => {
-                let (count, has_tests) = (all.len(), name.starts_with('i'));
-                let is_result = |index: &usize| {
-                    if has_tests { index % 2 == 1 || index + 1 == count } else { *index != 1 }
-                };
-                let mut results: Vec<_> =
-                    (0..count).filter(is_result).map(|index| all[index].clone()).collect();
-                let kind = self.unify(&mut results)?;
-                each(all, Term::native);
-                (0..count).filter(is_result).zip(results).for_each(|(index, result)| all[index] = result);
-                kind
-            }
-            ("strftime", [_, time, ..]) if time.literal.as_ref().is_some_and(|text| text.contains('%')) => {
-                return refuse("the format comes first, as in strftime('%Y', timestamp)");
-            }
-            (name, all) if name == "timediff" || first_modifier(name).is_some() => {
-                self.check_modifiers(
-                    first_modifier(name).and_then(|first| all.get(first..)).unwrap_or_default(),
-                )?;
-                date_arguments(name, all)
-            }
-            (
-                "json_extract" | "json_type" | "json_array_length" | "json_remove" | "jsonb_extract",
-                [json, paths @ ..],
-            ) => {
-                *json = json.native();
-                let mut kind = Type::Unknown;
-                for path in &mut *paths {
-                    let target = self.follow(json, path)?;
-                    (*path, kind) = (target.path, Type::Json(target.shape));
-                }
-                if name == "json_extract" && paths.len() == 1 && kind.is_structure() {
-                    kind
-                } else {
-                    Type::Unknown
+            ("/", ..) if result.kind == Type::Integer && result.traits.is_inferred => {
+                // A record that is not read may have a fraction.
+                self.done.needs_all = true;
+                if self.topics.into_iter().flatten().any(|topic| topic.is_partial) {
+                    result = Term {
+                        origin: None,
+                        ..result.named(format!("klamm_quotient({}, {})", terms[0].sql, terms[1].sql))
+                    };
                 }
             }
-            (name, all) if is_among(OF_NUMBERS, name) => {
-                for term in all {
-                    *term = term.numeric()?.native();
+            ("/", ..) => {}
+            _ => {
+                result.exact = Some(
+                    self.apply_with(operator, &terms.map(|term| term.decimal()), &Clauses::default())?.into(),
+                )
+            }
+        }
+        Ok(result)
+    }
+
+    fn apply_with(&mut self, name: &str, terms: &[Term<'a>], clauses: &Clauses) -> Result<Term<'a>> {
+        let mut fitting = named(name)
+            .filter_map(|(_, takes, gives, sql)| Some((parameters(takes, terms.len())?, *gives, *sql)))
+            .peekable();
+        if fitting.peek().is_none() {
+            return if named(name).next().is_some() {
+                refuse(format!("wrong number of arguments to function {name}()"))
+            } else {
+                unknown(name)
+            };
+        }
+        let found =
+            fitting.find(|(takes, ..)| takes.iter().zip(terms).all(|(takes, term)| takes.accepts(term)));
+        let Some((takes, gives, sql)) = found.filter(|(_, gives, _)| *gives != Gives::Refusal) else {
+            let types: Vec<_> = terms.iter().map(|term| term.scalar().kind.name()).collect();
+            return self.typed(refuse(format!(
+                "{name} does not take {}: {}",
+                types.join(" and "),
+                advice(name, terms)
+            )));
+        };
+        let converted = takes.iter().zip(terms).map(|(takes, term)| self.convert(*takes, term, terms));
+        let mut converted = converted.collect::<Result<Vec<_>>>()?;
+        let function = if sql.is_empty() { name } else { sql };
+        if gives == Gives::Chosen {
+            return self.choose(function, &takes, converted, clauses);
+        }
+        if clauses.is_distinct {
+            converted.iter_mut().for_each(|term| *term = term.identity());
+        }
+        Ok(result(gives, render(function, &converted, clauses), &converted, terms))
+    }
+
+    fn choose(
+        &mut self,
+        function: &str,
+        takes: &[Takes],
+        mut terms: Vec<Term<'a>>,
+        clauses: &Clauses,
+    ) -> Result<Term<'a>> {
+        let places =
+            || (0..takes.len()).filter(|index| matches!(takes[*index], Takes::Choice | Takes::Ranked));
+        let mut choices: Vec<_> = places().map(|index| terms[index].clone()).collect();
+        let is_ranked = takes.contains(&Takes::Ranked);
+        let common = self.typed(unify(&mut choices, is_ranked))?;
+        for (index, Term { sql, origin, literal, .. }) in places().zip(choices) {
+            terms[index] = Term { origin, literal, ..common.named(sql) };
+        }
+        if !is_ranked {
+            let Term { sql, origin, .. } = render(function, &terms, clauses);
+            return Ok(Term { origin, ..common.named(sql) });
+        }
+        let all = render(function, &Vec::from_iter(terms.iter().map(Term::ordered)), clauses).sql;
+        // The other values of a mixed field count only where there are no better ones.
+        let unmixed = terms.iter().map(Term::unmixed).collect::<Option<Vec<_>>>();
+        Ok(common.named(unmixed.map_or(all.clone(), |terms| {
+            format!("coalesce({}, {all})", render(function, &terms, clauses).sql)
+        })))
+    }
+
+    fn convert(&mut self, takes: Takes, term: &Term<'a>, all: &[Term<'a>]) -> Result<Term<'a>> {
+        Ok(match takes {
+            Takes::Value => term.native(),
+            Takes::Text | Takes::Ascii | Takes::Prose => term.text(),
+            Takes::Bytes => term.text().bytes(),
+            Takes::Condition => term.condition(),
+            Takes::Number | Takes::Integer | Takes::Real | Takes::Count => term.number(true).native(),
+            Takes::Exact | Takes::Decimal | Takes::Quotient => term.decimal(),
+            Takes::Summand => term.number(false),
+            Takes::Date | Takes::OnlyDate => term.time().timed("ticks", Temporal::DATE, Type::Integer),
+            Takes::Days => {
+                term.timed("ticks", DURATION, Type::Integer).map("(", &format!(" / {})", DAY / SECOND))
+            }
+            Takes::Instant => term.seconds(TIMESTAMP),
+            Takes::Clock => term.seconds(CLOCK),
+            Takes::Duration => term.seconds(DURATION),
+            Takes::Moment => moment(term, all)?,
+            Takes::Modifier => self.modifier(term)?,
+            Takes::Format => match term.quoted() {
+                Some(text) if self.is_null("strftime(? || ' ', 'now')", text)? => {
+                    return refuse(format!("strftime does not know a code in '{text}'"));
                 }
-                Type::Number
+                _ => term.text(),
+            },
+            Takes::Path => self.follow(&all[0], term)?.path,
+            Takes::Ranked => {
+                self.note_sorted(term);
+                if term.scalar().kind == Type::Text { term.clone() } else { term.scalar() }
             }
-            (name, all) if is_among(COUNTS, name) => {
-                each(all, Term::text);
-                Type::Number
-            }
-            (name, all) if is_among(OF_TEXT, name) => {
-                each(all, Term::text);
-                Type::Text
-            }
-            (_, all) => {
-                each(all, Term::native);
-                Type::Unknown
-            }
+            Takes::Months | Takes::Choice | Takes::Counted | Takes::Repeat(_) => term.clone(),
         })
     }
 
-    /// SQLite gives NULL for a modifier that it does not know.
-    fn check_modifiers(&self, modifiers: &[Term<'a>]) -> Result<()> {
-        for text in modifiers.iter().filter_map(|term| term.literal.as_ref()) {
-            if self.database.query_row("SELECT date(2461000, ?) IS NULL", [text], |row| row.get(0))? {
-                return refuse(format!(
-                    "'{text}' is no date modifier: use one such as '+7 days' or 'start of month'"
-                ));
+    /// SQLite gives NULL for a modifier or a format that it does not know.
+    fn is_null(&self, call: &str, text: &str) -> Result<bool> {
+        Ok(self.database.query_row(&format!("SELECT {call} IS NULL"), [text], |row| row.get(0))?)
+    }
+
+    fn modifier(&self, term: &Term<'a>) -> Result<Term<'a>> {
+        match &term.literal {
+            Some(text) if self.is_null("date(2461000, ?)", text)? => {
+                refuse(format!("'{text}' is no date modifier: use one such as '+7 days' or 'start of month'"))
             }
+            Some(_) => Ok(term.clone()),
+            None => Ok(Term::new(
+                format!("klamm_modifier({0}, date(2461000, {0}) NOT NULL)", term.text().sql),
+                Type::Text,
+            )),
         }
-        Ok(())
-    }
-
-    pub(super) fn order(
-        &mut self,
-        columns: Option<&[SortedColumn<'_>]>,
-        mut term: impl FnMut(&mut Self, &Expr<'_>) -> Result<Term<'a>>,
-    ) -> Result<String> {
-        let mut sql = String::new();
-        for SortedColumn { expr, order, nulls } in columns.unwrap_or_default() {
-            let lead = if sql.is_empty() { " ORDER BY" } else { "," };
-            sql += &format!(
-                "{lead} {}{}{}",
-                term(self, expr)?.sql,
-                optional(order.as_ref()),
-                optional(nulls.as_ref())
-            );
-        }
-        Ok(sql)
-    }
-
-    pub(super) fn window(&mut self, window: &Window<'_>) -> Result<String> {
-        let has_distance = window
-            .frame_clause
-            .iter()
-            .filter(|frame| frame.mode == FrameMode::Range)
-            .flat_map(|frame| frame.end.iter().chain([&frame.start]))
-            .any(|bound| matches!(bound, FrameBound::Preceding(_) | FrameBound::Following(_)));
-        if has_distance && window.order_by.is_none() && self.has_packed_window {
-            return refuse("put the ORDER BY of a RANGE into the same window definition");
-        }
-        let partitions = self.terms(window.partition_by.unwrap_or_default())?;
-        let partitions = if partitions.is_empty() {
-            String::new()
-        } else {
-            format!(" PARTITION BY {}", listed(&partitions))
-        };
-        let order = self.order(window.order_by, |this, value| {
-            let term = this.term(value)?;
-            this.has_packed_window |= term.kind.is_packed();
-            Ok(if has_distance { term.numeric()?.native() } else { term })
-        })?;
-        Ok(format!(
-            "({}{partitions}{order}{})",
-            optional(window.base.as_ref()),
-            optional(window.frame_clause.as_ref())
-        ))
-    }
-}
-
-/// An argument of `min` or `max`. JSON would be compared as text.
-fn ordered<'a>(term: &Term<'a>) -> Term<'a> {
-    if let Type::Json(shape) = term.kind
-        && *shape != Shape::Any
-    {
-        term.wrap("(", ")", term.kind).extract("'$'", shape, false).checked()
-    } else {
-        term.checked()
     }
 }
 
 /// SQLite takes a number for a Julian day, or with the modifier `unixepoch` for seconds.
-fn date_arguments<'a>(name: &str, terms: &mut [Term<'a>]) -> Type<'a> {
-    let has = |word: &str| {
-        terms.iter().any(|term| term.literal.as_ref().is_some_and(|text| text.eq_ignore_ascii_case(word)))
+fn moment<'a>(term: &Term<'a>, all: &[Term<'a>]) -> Result<Term<'a>> {
+    let has = |word: &&str| {
+        all.iter().any(|term| term.quoted().is_some_and(|text| text.eq_ignore_ascii_case(word)))
     };
-    let (wants_seconds, has_unit) = (has("unixepoch"), has("unixepoch") || has("auto") || has("julianday"));
-    let kind = match name {
-        "date" | "datetime" => Type::DateText,
-        "time" => Type::TimeText,
-        "unixepoch" => Type::SECONDS,
-        "strftime" if terms.first().is_some_and(|format| format.literal.as_deref() == Some("%s")) => {
-            Type::SECONDS
+    let unit = ["unixepoch", "auto", "julianday"].into_iter().find(has).unwrap_or_default();
+    match term.quoted() {
+        Some(text) if text.contains('%') => refuse("the format comes first, as in strftime('%Y', timestamp)"),
+        Some(text) if is_among("now subsec subsecond", &text.to_ascii_lowercase()) => Ok(term.clone()),
+        Some(text) if crate::functions::is_word(text) => {
+            refuse(format!("'{text}' is no time: write 'now', or one such as '{}'", Kind::Utc.example()))
         }
-        "julianday" => Type::Number,
-        _ => Type::Text,
-    };
-    let first = usize::from(name == "strftime");
-    for (index, term) in terms.iter_mut().enumerate() {
-        *term = match term.kind {
-            Type::Epoch(_) | Type::Time { .. } if wants_seconds => {
-                term.time(Kind::Utc, None).ticks(Kind::Utc.with_digits(3)).wrap("", " / 1000.0", Type::Number)
-            }
-            Type::Epoch(_) => term.time(Kind::Utc, None).native(),
-            Type::Number | Type::Unknown | Type::Decimal(_) if index == first && !has_unit => {
-                term.native().wrap("klamm_julian(", ")", term.kind)
-            }
-            Type::Unknown
-            | Type::Null
-            | Type::Number
-            | Type::Text
-            | Type::Blob
-            | Type::Decimal(_)
-            | Type::Time { .. }
-            | Type::DateText
-            | Type::TimeText
-            | Type::Json(_)
-            | Type::Key(_) => term.native(),
-        };
+        _ => Ok(match term.time().kind.time().filter(|_| unit == "unixepoch") {
+            Some(time) => term.seconds(time).native(),
+            None => term.time().native().wrap("klamm_moment(", &format!(", '{unit}')"), Type::Text),
+        }),
     }
-    kind
 }
 
-/// Converts the argument of an aggregate of numbers.
-fn summand<'a>(term: &Term<'a>) -> Result<Term<'a>> {
-    if matches!(term.kind, Type::Key(_) | Type::Blob) {
-        Ok(term.wrap("klamm_number(", ")", Type::Number))
-    } else if term.kind == Type::Unknown {
-        Ok(term.number_or("NULL"))
-    } else {
-        term.numeric()
+/// Writes a call. It has an origin if one argument has one, and the others are constants.
+fn render<'a>(function: &str, terms: &[Term<'a>], clauses: &Clauses) -> Term<'a> {
+    let is_operator = is_among("and or not", function) || !function.contains(char::is_alphabetic);
+    let write = |arguments: &[&str]| match arguments {
+        _ if function.contains('{') => {
+            let pieces = function.split(['{', '}']).enumerate();
+            pieces
+                .map(|(at, piece)| {
+                    piece.parse().ok().filter(|_| at % 2 == 1).map_or(piece, |index: usize| arguments[index])
+                })
+                .collect::<String>()
+                + &clauses.after
+        }
+        [only] if is_operator => format!("({function} {only})"),
+        [left, right] if is_operator => format!("({left} {function} {right})"),
+        _ => format!(
+            "{function}({}{}{}){}",
+            if clauses.is_distinct { "DISTINCT " } else { "" },
+            arguments.join(", "),
+            clauses.order,
+            clauses.after
+        ),
+    };
+    let mut arguments: Vec<_> = terms.iter().map(|term| term.sql.as_str()).collect();
+    let mut term = Term::new(write(&arguments), Type::Any);
+    let variables: Vec<_> = terms.iter().enumerate().filter(|(_, term)| term.literal.is_none()).collect();
+    if let (false, [(index, Term { origin: Some(Origin { table, sql }), .. })]) =
+        (clauses.is_aggregate, &variables[..])
+    {
+        arguments[*index] = sql;
+        term.origin = Some(Origin { table: table.clone(), sql: write(&arguments) });
     }
+    term
+}
+
+/// Gives a call its type, from its arguments after and before their conversion.
+fn result<'a>(gives: Gives, mut call: Term<'a>, converted: &[Term<'a>], written: &[Term<'a>]) -> Term<'a> {
+    let scales = converted.iter().map(|term| term.kind.scale().unwrap_or(0));
+    let constant =
+        |index: usize| written.get(index).and_then(|term| term.literal.as_deref()).unwrap_or_default();
+    let own = written
+        .iter()
+        .filter_map(|term| term.time().kind.time())
+        .find(|time| *time != DURATION)
+        .unwrap_or(TIMESTAMP);
+    call.traits.is_collated =
+        gives == Gives::Is(Type::Text) && written.iter().any(|term| term.traits.is_collated);
+    call.kind = match gives {
+        Gives::Is(Type::Text) if call.sql.starts_with("substr") && converted[0].kind == Type::Blob => {
+            Type::Blob
+        }
+        Gives::Is(kind) => kind,
+        Gives::Widest if converted.iter().any(|term| term.kind == Type::Null) => Type::Null,
+        Gives::Widest => widest(converted.iter().map(|term| term.kind)),
+        Gives::Sum => Type::Decimal(scales.max().unwrap_or(0)),
+        Gives::Product => Type::Decimal(scales.fold(0, u8::saturating_add)),
+        Gives::Rounded => Type::Decimal(constant(1).parse().unwrap_or(0)),
+        Gives::Day => return call.counted(Temporal::DATE, DAY),
+        Gives::Timestamp if own == Temporal::DATE => return call.counted(TIMESTAMP, SECOND),
+        Gives::Same | Gives::Timestamp => return call.counted(own.kind.with_digits(0), SECOND),
+        Gives::Length => return call.counted(DURATION, SECOND),
+        Gives::Formatted if constant(0) == "%s" => Type::Epoch(TIMESTAMP),
+        Gives::Formatted if is_among("%Y %G %m %d %j %H %I %M %S %u %w %U %V %W", constant(0)) => {
+            Type::Numeral
+        }
+        Gives::Formatted => Type::Text,
+        Gives::Extracted if is_among("epoch second ", &time::unit(constant(0))) => Type::Real,
+        Gives::Extracted => Type::Integer,
+        Gives::Chosen | Gives::Refusal => Type::Any,
+    };
+    // SQLite has these seconds as text.
+    call.traits.is_mixed = gives == Gives::Formatted && call.kind.is_number();
+    call.traits.is_inferred = gives == Gives::Widest && converted.iter().any(|term| term.traits.is_inferred);
+    let has_times = gives == Gives::Formatted
+        || written.iter().any(|term| term.traits.is_loose || term.kind.time().is_some());
+    let is_loose = call.kind.time().is_some() || call.kind == Type::Text && has_times;
+    call.loose(is_loose)
+}
+
+/// Computes constants with a fraction exactly: as doubles, 0.06 + 0.01 is less than 0.07.
+fn fold<'a>(left: &Term<'a>, operator: &str, right: &Term<'a>) -> Option<Term<'a>> {
+    let (one, other) = (decimal::parse(left.literal.as_ref()?)?, decimal::parse(right.literal.as_ref()?)?);
+    let scale =
+        Some(one.fractional_digit_count().max(other.fractional_digit_count())).filter(|scale| *scale > 0)?;
+    let result = match operator {
+        "+" => one + other,
+        "-" => one - other,
+        "*" => one * other,
+        _ => return None,
+    };
+    let digits = decimal::format(&result.with_scale(result.fractional_digit_count().max(scale)));
+    Some(Term { sql: format!("({digits})"), literal: Some(digits), kind: Type::Real, ..Term::default() })
 }

@@ -1,336 +1,308 @@
 //! Converts the operands of a comparison to one type. In SQLite, every number is less than every text.
 
-use super::term::is_time;
-use super::{Origin, Result, Rewriter, Term, Type, refuse};
+use super::{Result, Rewriter, Term, Type, listed, refuse};
 use crate::columns::is_json;
-use crate::database::quoted;
-use crate::functions::exact::is_placeholder;
-use crate::functions::{parse_number, parse_time};
+use crate::functions::is_word;
+use crate::functions::number::parse_number;
+use crate::functions::time::is_bound;
+use klamm_schema::value::Shape;
 use klamm_schema::value::connect::Envelope;
-use klamm_schema::value::time::Kind;
+use klamm_schema::value::time::{Kind, Temporal};
 
-/// Values that tell whether a field without a schema has numbers.
-const SAMPLE: usize = 1_000;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Test {
-    /// Values without a schema may differ in type, and are then unequal.
-    Equality,
-    /// With the index of the operand that has to be the greatest.
-    Order(usize),
+#[derive(Default)]
+struct Operands<'a> {
+    terms: [Term<'a>; 2],
+    /// True if only the values can tell how they are ordered.
+    are_mixed: bool,
 }
 
-/// Values of different classes are never equal without a conversion.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Class {
-    Decimal,
-    Time,
-    Number,
-    Text,
+fn plain<'a>(one: Term<'a>, other: Term<'a>) -> Result<Operands<'a>> {
+    Ok(Operands { terms: [one, other], are_mixed: false })
 }
 
-impl<'a> Rewriter<'a, '_> {
-    /// The first term is compared with each of the others.
-    pub(super) fn compare(&mut self, terms: &mut [Term<'a>], test: Test) -> Result<()> {
-        if let (
-            Test::Equality,
-            Some((Term { origin: Some(origin), constants: Some(constants), .. }, others)),
-        ) = (test, terms.split_first())
-        {
-            let unknown = others
-                .iter()
-                .filter(|term| term.kind == Type::Text)
-                .filter_map(|term| term.literal.as_ref())
-                .filter(|text| !constants.contains(*text));
-            let warning = |text| {
-                (
-                    origin.topic,
-                    format!("the records' schemas have no enum constant '{text}', but {constants:?}"),
-                )
-            };
-            self.done.warnings.extend(unknown.map(warning));
+fn mixed<'a>(one: &Term<'a>, other: &Term<'a>) -> Result<Operands<'a>> {
+    Ok(Operands { terms: [one.native(), other.native()], are_mixed: true })
+}
+
+fn is_mixed(term: &Term<'_>) -> bool {
+    term.traits.is_mixed || term.kind == Type::Any
+}
+
+fn described(term: &Term<'_>) -> String {
+    term.literal.as_ref().map_or_else(|| term.kind.name().to_owned(), |_| term.sql.clone())
+}
+
+impl<'a> Rewriter<'a> {
+    pub(super) fn compare(&mut self, left: &Term<'a>, operator: &str, right: &Term<'a>) -> Result<String> {
+        let Operands { terms: [left, right], are_mixed } = self.operands(left, right, is_order(operator))?;
+        if let ("=" | "IS", Some(one), Some(other)) = (operator, &left.origin, &right.origin) {
+            self.done.joined.extend([one.clone(), other.clone()]);
         }
-        self.question_envelope_keys(&Vec::from_iter(&*terms));
-        self.admit_placeholders(terms, test);
-        if test != Test::Equality {
-            self.question_times(terms);
-            if self.order_texts_as_times(terms) {
-                return Ok(());
+        let results = match operator {
+            _ if !are_mixed => return Ok(format!("{} {operator} {}", left.sql, right.sql)),
+            "<" => "-1",
+            "<=" => "-1, 0",
+            ">=" => "0, 1",
+            _ => "1",
+        };
+        Ok(format!("klamm_order({}, {}) IN ({results})", left.sql, right.sql))
+    }
+
+    pub(super) fn compare_rows(
+        &mut self,
+        left: &[Term<'a>],
+        operator: &str,
+        right: &[Term<'a>],
+    ) -> Result<String> {
+        if let ([left], [right]) = (left, right) {
+            return self.compare(left, operator, right);
+        }
+        let [left, right] = self.comparable_rows(left, right, is_order(operator))?;
+        Ok(format!("({}) {operator} ({})", listed(&left), listed(&right)))
+    }
+
+    pub(super) fn comparable_rows(
+        &mut self,
+        left: &[Term<'a>],
+        right: &[Term<'a>],
+        is_order: bool,
+    ) -> Result<[Vec<Term<'a>>; 2]> {
+        if left.len() != right.len() {
+            return refuse(format!("{} values are compared with {}", left.len(), right.len()));
+        }
+        let mut rows = [Vec::new(), Vec::new()];
+        for (left, right) in left.iter().zip(right) {
+            let Operands { terms, are_mixed } = self.operands(left, right, is_order)?;
+            for (row, term) in rows.iter_mut().zip(terms) {
+                row.push(if are_mixed { term.unmixed().unwrap_or_else(|| term.ordered()) } else { term });
             }
         }
-        let mut known: Vec<_> = terms.iter_mut().filter(|term| term.kind != Type::Null).collect();
-        if known.len() > 1 {
-            unquote(&mut known)?;
-            if !compare_times(&mut known)? {
-                self.compare_numbers(&mut known, test)?;
+        Ok(rows)
+    }
+
+    fn operands(&mut self, left: &Term<'a>, right: &Term<'a>, is_order: bool) -> Result<Operands<'a>> {
+        self.question_envelopes(left, right);
+        for (one, other) in [(left, right), (right, left)] {
+            if is_order && one.kind == Type::Text && other.kind.is_number() {
+                self.found.counted.extend(one.origin.clone());
+            }
+            if let (false, Type::Text, Some(text), [part]) =
+                (is_order, one.kind, other.quoted(), &one.document.0[..])
+                && let Shape::Text { constants, .. } = part.shape.non_null()
+                && !constants.is_empty()
+                && !constants.contains(text)
+                && one.origin.is_some()
+                && !one.traits.is_collated
+            {
+                self.warn(
+                    Some(part.source),
+                    &format!("the records' schemas have no enum constant '{text}', but {constants:?}"),
+                );
             }
         }
-        Ok(())
+        self.typed(convert(left, right, is_order))
     }
 
     /// Warns if the whole envelope of a key is compared with anything but an envelope of its schema.
-    pub(super) fn question_envelope_keys(&mut self, terms: &[&Term<'_>]) {
-        let is_envelope = |term: &&&Term<'_>| matches!(term.kind, Type::Key(shape) if Envelope::payload_in(shape).is_some());
-        let Some(key) = terms.iter().find(is_envelope) else { return };
-        let differs = |term: &&Term<'_>| {
-            ![key.kind, Type::Null].contains(&term.kind)
-                && term.literal.as_deref().and_then(Envelope::split).is_none()
-        };
-        if terms.iter().any(differs) {
-            let warning = format!(
-                "{0} is a whole Connect envelope: compare {0}->>'payload', or a field as in {0}->>'id'",
-                key.sql
-            );
-            self.done.warnings.insert((key.origin.as_ref().map_or(0, |origin| origin.topic), warning));
-        }
-    }
-
-    fn compare_numbers(&self, terms: &mut [&mut Term<'a>], test: Test) -> Result<()> {
-        let has = |wanted: fn(Type<'_>) -> bool| terms.iter().any(|term| wanted(term.kind));
-        let is_exact = has(|kind| kind.scale().is_some());
-        let is_declared = is_exact || has(|kind| matches!(kind, Type::Number | Type::Epoch(_)));
-        if test == Test::Equality && has(|kind| matches!(kind, Type::Key(_))) {
-            // Keys are text, and need not all be numbers.
-            for term in terms.iter_mut().filter(|term| {
-                term.kind.is_packed()
-                    || term.kind == Type::Number
-                    || term.kind == Type::Unknown && term.origin.is_some()
-            }) {
-                **term = term.text().wrap("CAST(", " AS TEXT)", Type::Text);
-            }
-            return Ok(());
-        }
-        if !is_declared {
-            let is_word =
-                |term: &&mut Term<'_>| term.literal.as_ref().is_some_and(|text| parse_number(text).is_none());
-            if test == Test::Equality && terms[1..].iter().all(is_word) {
-                return Ok(());
-            }
-            let numeric = terms.iter().filter(|term| self.has_numbers(term) == Some(true)).count();
-            if numeric == 0 || numeric == terms.len() {
-                return Ok(());
-            }
-        }
-        let is_lenient = test == Test::Equality && has(|kind| matches!(kind, Type::Unknown | Type::Json(_)));
-        for (index, term) in terms.iter_mut().enumerate() {
-            if let Some(text) = term
-                .literal
-                .as_ref()
-                .filter(|text| !is_lenient && term.kind == Type::Text && parse_number(text).is_none())
+    pub(super) fn question_envelopes(&mut self, left: &Term<'a>, right: &Term<'a>) {
+        for (key, other) in [(left, right), (right, left)] {
+            if key.kind == Type::Text
+                && key.document.shapes().any(|shape| Envelope::payload_in(shape).is_some())
+                && other.kind != Type::Null
+                && !key.document.shapes().eq(other.document.shapes())
+                && other.quoted().and_then(Envelope::split).is_none()
             {
-                return refuse(format!(
-                    "a number is compared with the text '{text}': write a number, or convert the other side"
-                ));
-            }
-            let number = term.numeric()?;
-            **term = if is_exact {
-                number.decimal()
-            } else if [Type::Number, Type::MILLISECONDS].contains(&number.kind) {
-                number
-            } else if let (Test::Order(greatest), Type::Unknown) = (test, number.kind) {
-                // The infinity that fails the test. NULL would fail its negation too.
-                number.number_or(if index == greatest { "-9e999" } else { "9e999" })
-            } else {
-                number.wrap(if is_lenient { "klamm_try_number(" } else { "klamm_number(" }, ")", Type::Number)
-            };
-        }
-        Ok(())
-    }
-
-    /// `None` if it is not known.
-    pub(super) fn class(&self, term: &Term<'_>) -> Option<Class> {
-        match term.kind {
-            Type::Decimal(_) => Some(Class::Decimal),
-            Type::Time { .. } => Some(Class::Time),
-            Type::Number | Type::Epoch(_) => Some(Class::Number),
-            Type::Text | Type::DateText | Type::TimeText | Type::Key(_) => Some(Class::Text),
-            Type::Unknown | Type::Null | Type::Blob | Type::Json(_) => {
-                self.has_numbers(term).map(|has| if has { Class::Number } else { Class::Text })
+                self.warn(
+                    key.document.source(),
+                    "a whole Connect envelope is compared: use key->>'payload', or a field as in key->>'id'",
+                );
             }
         }
-    }
-
-    /// True if some terms are numbers, and others are times or texts that look like numbers.
-    pub(super) fn are_mixed(&self, terms: &[&Term<'_>]) -> bool {
-        let is_number = |term: &&Term<'_>| matches!(self.class(term), Some(Class::Number | Class::Decimal));
-        let has_digits = |term: &&Term<'_>| match (&term.literal, &term.origin) {
-            _ if self.class(term) != Some(Class::Text) => false,
-            (Some(text), _) => parse_number(text).is_some(),
-            (None, Some(_)) => {
-                self.sample(term, "max(typeof(klamm_try_number(one)) IN ('integer', 'real'))") == Some(true)
-            }
-            (None, None) => matches!(term.kind, Type::Key(_)),
-        };
-        terms.iter().any(is_number) && terms.iter().any(has_digits) || self.mixes_times_and_numbers(terms)
-    }
-
-    pub(super) fn mixes_times_and_numbers(&self, terms: &[&Term<'_>]) -> bool {
-        // A time at a JSON path is also its number.
-        let has_ticks = terms.iter().all(|term| !matches!(term.kind, Type::Time { has_ticks: false, .. }));
-        let is_plain_number = |term: &&Term<'_>| {
-            let is_converted = matches!(term.kind, Type::Epoch(_)) || has_ticks && term.kind != Type::Unknown;
-            !is_converted && matches!(self.class(term), Some(Class::Number | Class::Decimal))
-        };
-        terms.iter().any(|term| term.kind.time().is_some()) && terms.iter().any(is_plain_number)
-    }
-
-    /// True for a value whose type does not tell whether it is ISO 8601 text.
-    pub(super) fn may_be_time(&self, term: &Term<'_>) -> bool {
-        term.literal.is_none()
-            && matches!(term.kind, Type::Unknown | Type::Text)
-            && self.has_numbers(term) != Some(true)
-    }
-
-    /// Gives the times among texts one spelling. Any other text keeps its order.
-    fn order_texts_as_times(&self, terms: &mut [Term<'a>]) -> bool {
-        let is_text =
-            |term: &Term<'_>| term.literal.is_some() && term.kind == Type::Text || self.may_be_time(term);
-        let is_word = |term: &Term<'_>| {
-            term.literal.as_ref().is_some_and(|text| !text.starts_with(|first: char| first.is_ascii_digit()))
-        };
-        let applies = terms.iter().all(is_text) && !terms[1..].iter().all(is_word);
-        for term in terms.iter_mut().filter(|_| applies) {
-            *term = term.wrap("klamm_sortable(", ")", Type::Text);
-        }
-        applies
-    }
-
-    /// Lets a time be compared with a placeholder that it can have. Warns of a comparison with texts that are no times.
-    fn admit_placeholders(&mut self, terms: &mut [Term<'a>], test: Test) {
-        let Some(time) = terms.iter().find_map(|term| term.kind.time()) else { return };
-        let mut literals = terms.iter().filter_map(|term| term.literal.as_ref());
-        let has_alternative = test == Test::Equality && literals.any(|text| self.alternatives.contains(text));
-        for term in terms {
-            let is_possible = |text: &String| text.is_empty() || has_alternative && is_placeholder(text);
-            if term.literal.as_ref().is_some_and(is_possible) {
-                *term = term.time(time.kind, None);
-            } else if self.may_be_time(term)
-                && self.sample_times(term, time.kind) == Some(false)
-                && let Some(origin) = &term.origin
-            {
-                let warning =
-                    format!("{} is compared with a time, but its first values are no times", term.sql);
-                self.done.warnings.insert((origin.topic, warning));
-            }
-        }
-    }
-
-    /// True if there is a time among the first values of a term.
-    pub(super) fn has_times(&self, term: &Term<'_>, kind: Kind) -> bool {
-        self.sample_times(term, kind) == Some(true)
-    }
-
-    fn sample_times(&self, term: &Term<'_>, kind: Kind) -> Option<bool> {
-        let is_time =
-            format!("typeof(klamm_try_time(one, {}, 0)) = 'blob' AND one GLOB '*[0-9]*'", kind as u8);
-        self.sample(&term.wrap("nullif(", ", '')", term.kind), &format!("max({is_time})"))
-    }
-
-    /// Warns if times are ordered against a text that looks like one, but is not.
-    fn question_times(&mut self, terms: &[Term<'_>]) {
-        let is_misspelled =
-            |text: &&String| text.contains('-') && text.contains(':') && Kind::Utc.parse(text).is_none();
-        let Some(text) = terms.iter().filter_map(|term| term.literal.as_ref()).find(is_misspelled) else {
-            return;
-        };
-        let times = terms.iter().find(|term| self.may_be_time(term) && self.has_times(term, Kind::Utc));
-        if let Some(origin) = times.and_then(|term| term.origin.as_ref()) {
-            let warning =
-                format!("'{text}' is no time such as '{}', and is compared as text", Kind::Utc.example());
-            self.done.warnings.insert((origin.topic, warning));
-        }
-    }
-
-    /// `None` if there are no values to look at.
-    pub(super) fn has_numbers(&self, term: &Term<'_>) -> Option<bool> {
-        let is_untyped = matches!(term.kind, Type::Unknown | Type::Json(_));
-        is_untyped.then(|| self.sample(term, "min(typeof(one) IN ('integer', 'real'))"))?
-    }
-
-    /// Evaluates an aggregate of `one` over the first values of a term.
-    fn sample(&self, term: &Term<'_>, aggregate: &str) -> Option<bool> {
-        let Origin { topic, schema, sql } = term.origin.as_ref()?;
-        let table = quoted(&self.topics[*topic].source.topic);
-        let values =
-            format!("SELECT {sql} AS one FROM {schema}.{table} WHERE ({sql}) NOT NULL LIMIT {SAMPLE}");
-        // The expression may fail for rows that the statement excludes.
-        self.database.query_row(&format!("SELECT {aggregate} FROM ({values})"), [], |row| row.get(0)).ok()
     }
 }
 
-/// Compares a JSON string with a text by its content.
-fn unquote(terms: &mut [&mut Term<'_>]) -> Result<()> {
-    let is_plain = |term: &&mut Term<'_>| {
-        term.kind == Type::Text
-            && term.literal.as_ref().is_some_and(|text| !text.is_empty() && !is_json(text))
-    };
-    if terms.iter().any(is_plain) {
-        for term in terms {
-            if let Type::Json(shape) = term.scalar()?.kind {
-                **term = term.wrap("(", ")", term.kind).extract("'$'", shape, true);
-            }
-        }
+fn is_order(operator: &str) -> bool {
+    matches!(operator, "<" | "<=" | ">" | ">=")
+}
+
+/// The operand with the lower number decides how the two are compared.
+fn precedence(kind: Type) -> u8 {
+    match kind {
+        Type::Null => 0,
+        Type::Months => 1,
+        Type::Blob => 2,
+        Type::Json => 3,
+        Type::Time(_) => 4,
+        Type::Epoch(_) => 5,
+        Type::Decimal(_) => 6,
+        Type::Integer | Type::Real | Type::Number => 7,
+        Type::Any => 8,
+        Type::Numeral => 9,
+        Type::Text => 10,
     }
-    Ok(())
 }
 
-/// A literal text with 0 for each digit.
-fn pattern(term: &Term<'_>) -> Option<String> {
-    let text = term.literal.as_ref().filter(|_| term.kind == Type::Text)?;
-    Some(text.replace(|digit: char| digit.is_ascii_digit(), "0"))
-}
-
-/// Returns false if the terms are no times, or are comparable as they are.
-fn compare_times(terms: &mut [&mut Term<'_>]) -> Result<bool> {
-    let packed = terms.iter().find_map(|term| term.kind.time());
-
-    let unit = terms.iter().find_map(|term| {
-        if let Type::Epoch(time) | Type::Time { time, has_ticks: true } = term.kind {
-            Some(time)
+fn convert<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Operands<'a>> {
+    if precedence(other.kind) < precedence(one.kind) {
+        let mut operands = convert(other, one, is_order)?;
+        operands.terms.reverse();
+        return Ok(operands);
+    }
+    let unchanged = || plain(one.clone(), other.clone());
+    let collated = |name| {
+        if one.traits.is_collated || other.traits.is_collated {
+            unchanged()
         } else {
-            None
-        }
-    });
-    let has_clock = terms.iter().any(|term| term.kind == Type::TimeText);
-    let kind = packed.or(unit).map_or(if has_clock { Kind::TimeOfDay } else { Kind::Utc }, |time| time.kind);
-    let is_number = |term: &Term<'_>| {
-        matches!(term.kind, Type::Number | Type::Decimal(_))
-            || term.literal.as_ref().is_some_and(|text| parse_number(text).is_some())
-    };
-    // Only a time that is stored as text has a literal for infinity.
-    let is_text = packed.is_some_and(|time| time == Kind::Utc.with_digits(0));
-    let is_wrong = |term: &Term<'_>| match is_number(term) {
-        _ if is_text && term.literal.as_ref().is_some_and(|text| parse_time(text, kind).is_some()) => false,
-        // 2026-01-31 without quotes is 1994.
-        true => unit.is_none() || Kind::Date.parse(&term.sql.replace(' ', "")).is_some(),
-        false => {
-            !is_time(term, kind)
-                && (term.literal.is_some() || is_time(term, Kind::Utc) || term.kind.is_packed())
+            plain(one.collated(name), other.collated(name))
         }
     };
-    let wrong = terms.iter().find(|term| is_wrong(term));
-    let is_needed = match unit {
-        _ if packed.is_some() => true,
-        Some(unit) => {
-            wrong.is_some() || terms.iter().any(|term| term.kind != Type::Epoch(unit) && !is_number(term))
+    let is_numeral =
+        other.kind == Type::Numeral || other.quoted().is_some_and(|text| parse_number(text).is_some());
+    match one.kind {
+        Type::Null => unchanged(),
+        Type::Months => refuse("an interval of months or years can only be added to a date"),
+        Type::Blob if other.kind.is_number() && other.bytes().kind != Type::Blob => {
+            numbers(other, one, is_order).map(|mut operands| {
+                operands.terms.reverse();
+                operands
+            })
         }
-        // A text such as '09' or '24:00' compares well as it is.
-        None if has_clock => !wrong.is_some_and(|term| {
-            pattern(term).is_some_and(|text| matches!(&*text, "" | "00") || text.starts_with("00:"))
-        }),
-        // A prefix such as '2026-01' compares well as text.
-        None => {
-            !wrong.is_some_and(|term| matches!(pattern(term).as_deref(), Some("" | "0000" | "0000-00")))
-                && terms.iter().any(|term| term.kind == Type::DateText)
+        Type::Blob if other.kind == Type::Text => {
+            plain(one.clone(), other.wrap("CAST(", " AS BLOB)", Type::Blob))
         }
+        Type::Blob => plain(one.clone(), other.bytes()),
+        Type::Json => json(one, other, is_order),
+        Type::Time(time) => times(one, time, other, is_order),
+        Type::Epoch(unit) if other.kind.epoch().is_some_and(|own| own.tick() != unit.tick()) => {
+            times(&one.time(), unit, other, is_order)
+        }
+        Type::Epoch(unit) if is_unquoted_date(other) => wrong_time(unit, other),
+        // Its numbers count in the same unit.
+        Type::Epoch(unit) if !is_numeral && !other.kind.is_number() || other.traits.is_loose => {
+            let counted = Term { kind: Type::Text, traits: other.traits, ..other.counted(unit, unit.tick()) };
+            times(&one.time(), unit, if other.literal.is_some() { other } else { &counted }, is_order)
+        }
+        Type::Epoch(_) | Type::Decimal(_) | Type::Integer | Type::Real | Type::Number => {
+            numbers(one, other, is_order)
+        }
+        Type::Any if is_order && other.quoted().is_none_or(|text| !is_word(text)) => mixed(one, other),
+        Type::Any => plain(one.map("klamm_plain(", ")"), other.map("klamm_plain(", ")")),
+        Type::Numeral if is_order && is_numeral && (is_mixed(one) || is_mixed(other)) => mixed(one, other),
+        Type::Numeral if is_order && (is_numeral || other.literal.is_none()) => collated("numeral"),
+        Type::Text if is_order && (one.traits.is_loose || other.traits.is_loose) => collated("time"),
+        Type::Numeral | Type::Text => unchanged(),
+    }
+}
+
+/// JSON is compared with JSON by its text, and with anything else by its value.
+fn json<'a>(json: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Operands<'a>> {
+    let value = json.scalar();
+    let is_of_json = |text: &str| {
+        let is_quoted =
+            matches!(value.kind, Type::Numeral | Type::Integer | Type::Real) && text.parse::<f64>().is_ok();
+        is_json(text) && !is_quoted
     };
-    if let Some(wrong) = wrong.filter(|_| is_needed) {
+    match (value.kind, other.quoted()) {
+        (_, Some(text)) if is_of_json(text) => plain(json.clone(), other.clone()),
+        (Type::Json, text)
+            if is_order && text.is_none() && other.kind != Type::Json
+                || other.kind.is_number()
+                || value.document.shapes().next().is_some() && text.is_some_and(|text| !text.is_empty()) =>
+        {
+            refuse(format!(
+                "an object or an array is compared with {}: select a member with ->>",
+                described(other)
+            ))
+        }
+        (Type::Json, _) => plain(json.clone(), other.native()),
+        _ if other.kind == Type::Json && !is_order && !value.kind.is_number() => {
+            plain(json.clone(), other.clone())
+        }
+        _ => convert(&value, other, is_order),
+    }
+}
+
+/// 2026-01-31 without quotes is 1994.
+fn is_unquoted_date(term: &Term<'_>) -> bool {
+    term.kind == Type::Integer && Kind::Date.parse(&term.sql.replace([' ', '(', ')'], "")).is_some()
+}
+
+fn wrong_time<T>(time: Temporal, other: &Term<'_>) -> Result<T> {
+    let advice = match (&other.literal, time.kind) {
+        (None, Kind::Duration) => {
+            "convert it with extract(epoch from …), or a number with interval (n) second".to_owned()
+        }
+        (None, _) if !is_unquoted_date(other) => {
+            "convert one with CAST, unixepoch(…) or datetime(seconds, 'unixepoch')".to_owned()
+        }
+        _ => format!("write it as '{}', with the quotes", time.kind.example()),
+    };
+    refuse(format!("a {} is compared with {}: {advice}", Type::Time(time).name(), described(other)))
+}
+
+fn times<'a>(one: &Term<'a>, time: Temporal, other: &Term<'a>, is_order: bool) -> Result<Operands<'a>> {
+    let (is_instant, is_loose) = (time.kind.is_instant(), one.traits.is_loose);
+    let is_number = other.kind.is_number() || other.quoted().is_some_and(|text| parse_number(text).is_some());
+    let converted = match (other.kind, other.quoted()) {
+        _ if other.is_time(time.kind) => other.time(),
+        _ if is_number && one.traits.has_ticks && time.kind != Kind::Duration => {
+            return convert(&one.clone().stored(), other, is_order);
+        }
+        (_, Some(text)) => {
+            let is_hour =
+                time.kind == Kind::TimeOfDay && text.len() >= 2 && is_bound(&format!("0000-00-00 {text}"));
+            let fits = if is_order {
+                is_instant && is_bound(text) || is_hour
+            } else {
+                is_word(text) || is_bound(text) && text.len() >= 10 || !is_instant
+            };
+            if !(text.is_empty() || fits && (is_loose || is_mixed(one))) {
+                return wrong_time(time, other);
+            }
+            other.clone()
+        }
+        (Type::Text | Type::Numeral | Type::Time(_), None) if is_loose && !is_order => other.clone(),
+        (kind, None) if is_mixed(other) && kind.time().is_none() && !is_order => other.clone(),
+        (kind, None) if matches!(kind, Type::Text | Type::Numeral) || is_mixed(other) => {
+            other.timed("time", time, one.kind)
+        }
+        (_, None) => return wrong_time(time, other),
+    };
+    if is_order && (is_mixed(one) || is_mixed(other)) && other.quoted() != Some("") {
+        return if is_instant {
+            mixed(one, &converted)
+        } else {
+            plain(one.unmixed().unwrap_or_else(|| one.ordered()), converted.unmixed().unwrap_or(converted))
+        };
+    }
+    let collation = if is_instant { "time" } else { "length" };
+    plain(one.collated(collation), converted.collated(collation))
+}
+
+fn numbers<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Operands<'a>> {
+    let is_exact = one.kind.scale().is_some() || other.kind.scale().is_some();
+    if !other.may_be_number() && !is_mixed(one) && (is_order || !one.traits.is_inferred) {
         return refuse(format!(
-            "a date or time is compared with {}: write it as '{}', with the quotes",
-            wrong.sql,
-            kind.example()
+            "a number is compared with the text {}: write a number, or convert the other side",
+            other.sql
         ));
     }
-    terms.iter_mut().filter(|_| is_needed).for_each(|term| **term = term.time(kind, unit));
-    Ok(is_needed)
+    let is_sure = |term: &Term<'_>| term.kind.is_number() && !term.traits.is_mixed;
+    if is_order {
+        return match is_mixed(one) || is_mixed(other) || other.kind == Type::Text && other.traits.is_inferred
+        {
+            true => mixed(&if is_mixed(one) { one.map("klamm_plain(", ")") } else { one.clone() }, other),
+            false if is_exact => plain(one.decimal(), other.decimal()),
+            false => plain(one.clone(), other.number(false)),
+        };
+    }
+    let [one, other] = [one, other].map(|term| match (is_sure(term), is_exact) {
+        (true, true) => term.decimal(),
+        (true, false) => term.clone(),
+        (false, true) => term.map("klamm_try_decimal(", ")"),
+        // Two texts such as '007' and '7' stay different.
+        (false, false) if !is_sure(one) && !is_sure(other) => term.map("klamm_plain(", ")"),
+        (false, false) => term.map("klamm_try_number(", ")"),
+    });
+    plain(one, other)
 }

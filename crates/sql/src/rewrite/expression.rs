@@ -1,117 +1,71 @@
-//! Operators. They are written in their order, and conversions are calls, so precedence stays as it is.
+//! Expressions, other than names and calls.
 
-use sqlite3_parser::ast::{self, Expr, Literal, Operator, TypeSize, UnaryOperator};
+use sqlite3_parser::ast::{Expr, LikeOperator, Literal, Operator, UnaryOperator};
 
-use super::compare::Test;
-use super::narrow::integer;
-use super::{Result, Rewriter, Term, Type, listed, optional, refuse, unquoted, verbatim};
-use klamm_schema::value::decimal;
-use klamm_schema::value::time::{Kind, Temporal};
+use super::casts::cast;
+use super::names::{is_boolean, reference};
+use super::select::{Purpose, Query};
+use super::term::{CLOCK, TIMESTAMP};
+use super::unify::unify;
+use super::{Result, Rewriter, Term, Type, listed, refuse, verbatim};
+use crate::functions::time::instant;
+use crate::syntax::{folded, unquoted};
+use klamm_schema::value::time::Temporal;
 
 /// Aliases are replaced by their expressions, which can multiply a statement's size.
 const BYTES_MAX: usize = 4 << 20;
+/// SQLite's limit.
+const DEPTH_MAX: usize = 1_000;
+/// Conversions that fail for some values.
+const CHECKS: [&str; 7] = [
+    "klamm_number(",
+    "klamm_order(",
+    "klamm_time(",
+    "klamm_moment(",
+    "klamm_seconds(",
+    "klamm_ticks(",
+    "klamm_castable(",
+];
 
-fn negation(not: bool) -> &'static str {
-    if not { " NOT" } else { "" }
+fn truth<'a>(sql: &str, not: bool) -> Term<'a> {
+    Term::new(if not { format!("(NOT ({sql}))") } else { format!("({sql})") }, Type::Integer)
 }
 
-fn number<'a>(sql: String) -> Term<'a> {
-    Term::new(sql, Type::Number)
+pub fn collate<'a>(term: &Term<'a>, name: &str) -> Result<Term<'a>> {
+    let mut term = match &*folded(name) {
+        "nocase" => term.map("(", " COLLATE klamm_nocase)"),
+        name @ ("binary" | "rtrim") => term.map("(", &format!(" COLLATE {name})")),
+        _ => return refuse(format!("no such collation: {name}. Use binary, nocase or rtrim")),
+    };
+    term.traits.is_collated = true;
+    Ok(term)
 }
 
-impl<'a> Rewriter<'a, '_> {
-    pub(super) fn terms<'e>(&mut self, all: impl IntoIterator<Item = &'e Expr<'e>>) -> Result<Vec<Term<'a>>> {
+impl<'a> Rewriter<'a> {
+    pub(super) fn terms(&mut self, all: impl IntoIterator<Item = &'a Expr<'a>>) -> Result<Vec<Term<'a>>> {
         all.into_iter().map(|one| self.term(one)).collect()
     }
 
-    /// A condition or another native value after its keyword, or nothing.
-    pub(super) fn clause(&mut self, keyword: &str, value: Option<&Expr<'_>>) -> Result<String> {
-        value.map_or(Ok(String::new()), |value| Ok(format!(" {keyword} {}", self.term(value)?.native().sql)))
+    /// A condition or a count after its keyword, or nothing.
+    pub(super) fn condition(&mut self, keyword: &str, value: Option<&'a Expr<'a>>) -> Result<String> {
+        value.map_or(Ok(String::new()), |value| {
+            Ok(format!(" {keyword} {}", self.term(value)?.condition().sql))
+        })
     }
 
-    pub(super) fn term(&mut self, expression: &Expr<'_>) -> Result<Term<'a>> {
-        let term = match expression {
-            Expr::Literal(value) => literal(value),
-            Expr::Id(_) | Expr::Name(_) | Expr::Qualified(..) | Expr::DoublyQualified(..) => {
-                self.column(expression, true)?
-            }
-            Expr::Binary(left, operator, right) => self.binary(left, *operator, right)?,
-            Expr::Unary(operator, operand) => unary(*operator, &self.term(operand)?)?,
-            Expr::Between { lhs, not, start, end } => {
-                let all = self.operands(&[lhs, start, end], Test::Order(2))?;
-                number(format!("{}{} BETWEEN {} AND {}", all[0].sql, negation(*not), all[1].sql, all[2].sql))
-            }
-            Expr::InList { lhs, not, rhs: Some([Expr::Subquery(rhs)]) }
-            | Expr::InSelect { lhs, not, rhs } => {
-                let query = self.operand(rhs)?;
-                self.within(lhs, *not, &query.to_string(), &query.columns())?
-            }
-            Expr::InList { lhs, not, rhs } => {
-                let all: Vec<_> = [*lhs].into_iter().chain(rhs.unwrap_or_default()).collect();
-                let all = self.operands(&all, Test::Equality)?;
-                number(format!("{}{} IN ({})", all[0].sql, negation(*not), listed(&all[1..])))
-            }
-            Expr::InTable { lhs, not, rhs, args: None } => {
-                let columns = self.table(rhs).columns;
-                columns.iter().try_for_each(|(_, term)| term.usable().map(drop))?;
-                self.within(lhs, *not, &format!("SELECT * FROM {rhs}"), &columns)?
-            }
-            Expr::Case { base, when_then_pairs, else_expr } => {
-                self.case(*base, when_then_pairs, *else_expr)?
-            }
-            Expr::Cast { expr, type_name } => cast(&self.term(expr)?, type_name.as_ref())?,
-            Expr::Collate(operand, name) => {
-                let term = self.term(operand)?;
-                term.wrap("", &format!(" COLLATE {name}"), term.kind)
-            }
-            Expr::FunctionCall { name, distinctness, args, order_by, filter_over } => self.call(
-                name,
-                *distinctness,
-                args.unwrap_or_default(),
-                order_by.as_ref(),
-                filter_over.as_ref(),
-            )?,
-            Expr::FunctionCallStar { name, filter_over } => {
-                self.call(name, None, &[], None, filter_over.as_ref())?
-            }
-            Expr::IsNull(operand) => number(format!("{} ISNULL", self.term(operand)?.sql)),
-            Expr::NotNull(operand) => number(format!("{} NOTNULL", self.term(operand)?.sql)),
-            Expr::Like { lhs, not, op, rhs, escape } => {
-                let (text, pattern) = (self.term(lhs)?, self.term(rhs)?.text().sql);
-                let is_date =
-                    text.kind == Type::MILLISECONDS && pattern.contains('-') && !pattern.contains('[');
-                let text = if is_date { text.time(Kind::Utc, None) } else { text }.text().sql;
-                number(format!(
-                    "{text}{} {} {pattern}{}",
-                    negation(*not),
-                    verbatim(op),
-                    self.clause("ESCAPE", *escape)?
-                ))
-            }
-            Expr::Parenthesized(items) => match &self.terms(items)?[..] {
-                [only] => Term {
-                    literal: only.literal.clone(),
-                    labels: only.labels,
-                    exact: only.exact.clone(),
-                    ..only.wrap("(", ")", only.kind)
-                },
-                row => Term::new(
-                    format!("({})", listed(&row.iter().map(Term::native).collect::<Vec<_>>())),
-                    Type::Blob,
-                ),
-            },
-            Expr::Exists(select) => number(format!("EXISTS ({})", self.select(select)?)),
-            Expr::Subquery(select) => {
-                let query = self.operand(select)?;
-                match &query.columns()[..] {
-                    [(_, only)] => only.named(format!("({query})")),
-                    _ => Term::new(format!("({})", query.native()?), Type::Blob),
-                }
-            }
-            Expr::InTable { .. } | Expr::Raise(..) | Expr::Variable(_) => {
-                return refuse(format!("{expression} is not supported"));
-            }
+    pub(super) fn nested<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.depth += 1;
+        let result = if self.depth > DEPTH_MAX {
+            refuse(format!("an expression has more than {DEPTH_MAX} levels: simplify it"))
+        } else {
+            work(self)
         };
+        self.depth -= 1;
+        result
+    }
+
+    pub(super) fn term(&mut self, expression: &'a Expr<'a>) -> Result<Term<'a>> {
+        let term = self.nested(|this| this.expression(expression))?;
         if term.sql.len() > BYTES_MAX {
             refuse("the query is too complex: use its aliases less often")
         } else {
@@ -119,261 +73,268 @@ impl<'a> Rewriter<'a, '_> {
         }
     }
 
-    /// The operands of a comparison. Row values are compared member by member.
-    fn operands(&mut self, all: &[&Expr<'_>], test: Test) -> Result<Vec<Term<'a>>> {
-        let width = members(all[0]).len();
-        if width == 1 || all.iter().any(|one| members(one).len() != width) {
-            let mut terms = self.terms(all.iter().copied())?;
-            return self.compare(&mut terms, test).map(|()| terms);
+    fn expression(&mut self, expression: &'a Expr<'a>) -> Result<Term<'a>> {
+        match expression {
+            Expr::Literal(value) => Ok(literal(value)),
+            Expr::Id(_) | Expr::Name(_) | Expr::Qualified(..) | Expr::DoublyQualified(..) => {
+                match reference(expression) {
+                    Some((table, name)) => Ok(self.column(table.as_ref(), &name)?.term),
+                    None => Ok(Term::new(expression.to_string(), Type::Integer)),
+                }
+            }
+            Expr::Binary(left, operator, right) => self.binary(left, *operator, right),
+            Expr::Unary(operator, operand) => self.unary(*operator, operand),
+            Expr::Between { lhs, not, start, end } => {
+                self.between(lhs, start, end).map(|sql| truth(&sql, *not))
+            }
+            Expr::InList { lhs, not, rhs: Some([Expr::Subquery(rhs)]) }
+            | Expr::InSelect { lhs, not, rhs } => {
+                let query = self.select(rhs, Purpose::Operand)?;
+                let (table, relation) = self.derived(&format!("({})", query.sql), query.columns);
+                self.within(lhs, &table, relation).map(|sql| truth(&sql, *not))
+            }
+            Expr::InTable { lhs, not, rhs, args: None } => {
+                let (table, relation) = self.table(rhs)?;
+                self.within(lhs, &table, relation).map(|sql| truth(&sql, *not))
+            }
+            Expr::InList { lhs, not, rhs } => {
+                self.among(lhs, rhs.unwrap_or_default()).map(|sql| truth(&sql, *not))
+            }
+            Expr::Case { base, when_then_pairs, else_expr } => self.case(*base, when_then_pairs, *else_expr),
+            Expr::Cast { expr, type_name } => {
+                self.term(expr).and_then(|term| self.typed(cast(&term, type_name.as_ref())))
+            }
+            Expr::Collate(operand, name) => collate(&self.term(operand)?, name),
+            Expr::FunctionCall { name, distinctness, args, order_by, filter_over } => self.call(
+                &folded(name.0),
+                *distinctness,
+                args.unwrap_or_default(),
+                order_by.as_ref(),
+                filter_over.as_ref(),
+            ),
+            Expr::FunctionCallStar { name, filter_over } => {
+                self.call(&folded(name.0), None, &[], None, filter_over.as_ref())
+            }
+            Expr::IsNull(operand) => self.null_test(operand, "IS"),
+            Expr::NotNull(operand) => self.null_test(operand, "IS NOT"),
+            Expr::Like { lhs, not, op, rhs, escape } => {
+                self.like(*op, lhs, rhs, *escape).map(|term| truth(&term.sql, *not))
+            }
+            Expr::Parenthesized(items) if items.len() == 1 => self.term(&items[0]),
+            Expr::Parenthesized(_) => refuse("a row value can only be compared with another"),
+            Expr::Exists(select) => {
+                Ok(truth(&format!("EXISTS ({})", self.select(select, Purpose::Exists)?.sql), false))
+            }
+            Expr::Subquery(_) => self.row_value(expression).and_then(|mut row| {
+                if row.len() == 1 {
+                    Ok(row.remove(0))
+                } else {
+                    refuse(format!("a subquery has {} columns instead of 1", row.len()))
+                }
+            }),
+            Expr::Variable(_) => refuse("parameters are not supported: write their values"),
+            Expr::InTable { .. } | Expr::Raise(..) => refuse(format!("{expression} is not supported")),
         }
-        let mut rows = vec![Vec::new(); all.len()];
-        for index in 0..width {
-            let column =
-                self.operands(&all.iter().map(|one| &members(one)[index]).collect::<Vec<_>>(), test)?;
-            rows.iter_mut().zip(column).for_each(|(row, term)| row.push(term));
+    }
+
+    /// The members of a row value, or a single value.
+    fn row_value(&mut self, value: &'a Expr<'a>) -> Result<Vec<Term<'a>>> {
+        match value {
+            Expr::Parenthesized(items) => self.terms(items),
+            Expr::Subquery(select) => {
+                let Query { sql, columns } = self.select(select, Purpose::Operand)?;
+                let text = |label: &str| {
+                    if columns.len() == 1 {
+                        format!("({sql})")
+                    } else {
+                        format!("(SELECT {label} FROM ({sql}))")
+                    }
+                };
+                Ok(columns
+                    .iter()
+                    .map(|column| Term { origin: None, ..column.term.named(text(&column.term.sql)) })
+                    .collect())
+            }
+            _ => self.terms([value]),
         }
-        Ok(rows.iter().map(|row| Term::new(format!("({})", listed(row)), Type::Blob)).collect())
+    }
+
+    fn between(&mut self, value: &'a Expr<'a>, start: &'a Expr<'a>, end: &'a Expr<'a>) -> Result<String> {
+        let (value, start, end) = (self.row_value(value)?, self.row_value(start)?, self.row_value(end)?);
+        // The value may be random, and is then needed only once.
+        if let ([value], [start], [end]) = (&value[..], &start[..], &end[..])
+            && [value, start, end]
+                .iter()
+                .all(|term| matches!(term.kind, Type::Integer | Type::Real) && !term.traits.is_mixed)
+        {
+            return Ok(format!("{} BETWEEN {} AND {}", value.sql, start.sql, end.sql));
+        }
+        Ok(format!(
+            "{} AND {}",
+            self.compare_rows(&value, ">=", &start)?,
+            self.compare_rows(&value, "<=", &end)?
+        ))
     }
 
     fn within(
         &mut self,
-        left: &Expr<'_>,
-        not: bool,
-        query: &str,
-        columns: &[(String, Term<'a>)],
-    ) -> Result<Term<'a>> {
-        let mut wanted = self.terms(members(left))?;
-        let names: Vec<_> =
-            columns.iter().enumerate().map(|(index, (_, term))| term.named(format!("c{index}"))).collect();
-        let mut offered = names.clone();
-        for (one, other) in wanted.iter_mut().zip(&mut offered) {
-            let mut pair = [one.clone(), other.clone()];
-            self.compare(&mut pair, Test::Equality)?;
-            [*one, *other] = pair;
-        }
-        let (names, offered) = (listed(&names), listed(&offered));
-        let query = if names == offered {
-            query.to_owned()
-        } else {
-            format!("WITH \"in list\"({names}) AS ({query}) SELECT {offered} FROM \"in list\"")
-        };
-        Ok(number(format!("({}){} IN ({query})", listed(&wanted), negation(not))))
+        left: &'a Expr<'a>,
+        table: &str,
+        relation: super::names::Relation<'a>,
+    ) -> Result<String> {
+        let offered: Vec<_> = relation
+            .columns
+            .into_iter()
+            .filter(|column| !column.is_hidden)
+            .map(|column| self.bind(column).term)
+            .collect();
+        let wanted = self.row_value(left)?;
+        let [wanted, offered] = self.comparable_rows(&wanted, &offered, false)?;
+        Ok(format!("({}) IN (SELECT {} FROM {table})", listed(&wanted), listed(&offered)))
     }
 
-    fn binary(&mut self, left: &Expr<'_>, operator: Operator, right: &Expr<'_>) -> Result<Term<'a>> {
+    fn among(&mut self, left: &'a Expr<'a>, list: &'a [Expr<'a>]) -> Result<String> {
+        // By the conversion that they need of the left side.
+        let (left, mut lists) = (self.row_value(left)?, std::collections::BTreeMap::<_, Vec<_>>::new());
+        for item in list {
+            let item = self.row_value(item)?;
+            let [wanted, offered] = self.comparable_rows(&left, &item, false)?;
+            lists.entry(listed(&wanted)).or_default().push(format!("({})", listed(&offered)));
+        }
+        let tests = lists.iter().map(|(wanted, items)| format!("({wanted}) IN ({})", items.join(", ")));
+        Ok(tests.reduce(|one, other| format!("{one} OR {other}")).unwrap_or_else(|| "false".to_owned()))
+    }
+
+    /// `date(x) IS NULL` is how to find the values that are no dates, so it does not fail for them.
+    fn null_test(&mut self, operand: &'a Expr<'a>, operator: &str) -> Result<Term<'a>> {
+        let sql = self.term(operand)?.sql;
+        let sql = match sql.split_once("(klamm_moment(") {
+            Some((function, rest)) if function.chars().all(char::is_alphabetic) => {
+                format!("{function}(klamm_try_moment({rest}")
+            }
+            _ => sql,
+        };
+        Ok(truth(&format!("{sql} {operator} NULL"), false))
+    }
+
+    fn like(
+        &mut self,
+        operator: LikeOperator,
+        text: &'a Expr<'a>,
+        pattern: &'a Expr<'a>,
+        escape: Option<&'a Expr<'a>>,
+    ) -> Result<Term<'a>> {
+        let mut terms = self.terms([pattern, text].into_iter().chain(escape))?;
+        if terms[1].kind == Type::MILLISECONDS && terms[0].sql.contains('-') && !terms[0].sql.contains('[') {
+            terms[1] = terms[1].time();
+        }
+        self.apply(&verbatim(&operator).to_ascii_lowercase(), &terms)
+    }
+
+    fn unary(&mut self, operator: UnaryOperator, operand: &'a Expr<'a>) -> Result<Term<'a>> {
+        let term = self.term(operand)?;
+        match (
+            operator,
+            term.literal.as_ref().filter(|digits| term.kind.is_number() && !digits.starts_with('-')),
+        ) {
+            (UnaryOperator::Positive, _) => Ok(term),
+            (UnaryOperator::Negative, Some(digits)) => {
+                Ok(Term { literal: Some(format!("-{digits}")), ..term.map("(-", ")") })
+            }
+            _ => self.apply(&verbatim(&operator).to_ascii_lowercase(), &[term]),
+        }
+    }
+
+    fn binary(&mut self, left: &'a Expr<'a>, operator: Operator, right: &'a Expr<'a>) -> Result<Term<'a>> {
         use Operator as O;
-        let mut both = || Ok::<_, crate::Error>([self.term(left)?, self.term(right)?]);
-        let is_truth = matches!(right, Expr::Id(name) if super::from::is_boolean(name.0));
-        let (terms, kind): (Vec<_>, _) = match operator {
+        let symbol = verbatim(&operator);
+        match operator {
             O::ArrowRight | O::ArrowRightShift => {
                 let (json, path) = (self.document(left)?, self.term(right)?);
-                return self.member(&json, &path, operator == O::ArrowRightShift);
+                self.member(&json, &path, operator == O::ArrowRightShift)
             }
-            O::Add
-            | O::Subtract
-            | O::Multiply
-            | O::Modulus
-            | O::Divide
-            | O::BitwiseAnd
-            | O::BitwiseOr
-            | O::LeftShift
-            | O::RightShift => return arithmetic(both()?, operator),
-            O::Concat => (
-                both()?.map(|term| if self.is_in_modifier { term.stored() } else { term }.text()).into(),
-                Type::Text,
-            ),
-            O::Is | O::IsNot if is_truth => (both()?.map(|term| term.native()).into(), Type::Number),
+            O::Is | O::IsNot if is_boolean(right) => {
+                Ok(truth(&format!("{} {symbol} {right}", self.term(left)?.condition().sql), false))
+            }
+            O::Is | O::IsNot if matches!(right, Expr::Literal(Literal::Null)) => {
+                self.null_test(left, &symbol)
+            }
+            O::Equals
+            | O::NotEquals
+            | O::Is
+            | O::IsNot
+            | O::Less
+            | O::LessEquals
+            | O::Greater
+            | O::GreaterEquals => {
+                let mut side = |own, other| {
+                    if reference(own).is_some() {
+                        Ok(vec![self.operand(own, other)?])
+                    } else {
+                        self.row_value(own)
+                    }
+                };
+                let (left, right) = (side(left, right)?, side(right, left)?);
+                Ok(truth(&self.compare_rows(&left, &symbol, &right)?, false))
+            }
             O::And | O::Or => {
-                let mut terms = both()?.map(|term| term.native());
+                let mut terms = self.terms([left, right])?;
                 // The other condition may exclude the values that a conversion refuses.
-                terms.sort_by_key(|term| {
-                    term.sql.contains("klamm_number(") || term.sql.contains("klamm_time(")
-                });
-                (terms.into(), Type::Number)
+                terms.sort_by_key(|term| CHECKS.iter().any(|check| term.sql.contains(check)));
+                self.apply(&symbol.to_ascii_lowercase(), &terms)
             }
-            O::Equals | O::NotEquals | O::Is | O::IsNot => {
-                (self.operands(&[left, right], Test::Equality)?, Type::Number)
+            O::Concat if self.is_in_modifier => {
+                let terms = Vec::from_iter(self.terms([left, right])?.into_iter().map(Term::stored));
+                self.apply(&symbol, &terms)
             }
-            O::Less | O::LessEquals => (self.operands(&[left, right], Test::Order(1))?, Type::Number),
-            O::Greater | O::GreaterEquals => (self.operands(&[left, right], Test::Order(0))?, Type::Number),
-        };
-        if let (O::Equals | O::Is, Some(one), Some(other)) = (operator, &terms[0].origin, &terms[1].origin) {
-            self.done.joined.extend([one.clone(), other.clone()]);
+            _ => self.terms([left, right]).and_then(|terms| self.apply(&symbol, &terms)),
         }
-        Ok(infix(&terms[0], operator, &terms[1], kind))
     }
 
     fn case(
         &mut self,
-        base: Option<&Expr<'_>>,
-        branches: &[(Expr<'_>, Expr<'_>)],
-        otherwise: Option<&Expr<'_>>,
+        base: Option<&'a Expr<'a>>,
+        branches: &'a [(Expr<'a>, Expr<'a>)],
+        otherwise: Option<&'a Expr<'a>>,
     ) -> Result<Term<'a>> {
-        let tests: Vec<_> = base.into_iter().chain(branches.iter().map(|(test, _)| test)).collect();
-        let mut tests = if base.is_some() {
-            self.operands(&tests, Test::Equality)?
-        } else {
-            self.terms(tests)?.iter().map(Term::native).collect()
-        };
+        let (base, mut tests) = (base.map(|base| self.row_value(base)).transpose()?, Vec::new());
+        for (test, _) in branches {
+            tests.push(if let Some(base) = &base {
+                let test = self.row_value(test)?;
+                self.comparable_rows(base, &test, false)?.map(|row| format!("({})", listed(&row)))
+            } else {
+                [String::new(), self.term(test)?.condition().sql]
+            });
+        }
         let mut results = self.terms(branches.iter().map(|(_, result)| result).chain(otherwise))?;
-        let kind = self.unify(&mut results)?;
-        let mut sql = format!("CASE {}", base.map(|_| tests.remove(0).sql).unwrap_or_default());
-        sql.extend(
-            tests
-                .iter()
-                .zip(&results)
-                .map(|(test, result)| format!(" WHEN {} THEN {}", test.sql, result.sql)),
-        );
+        let common = self.typed(unify(&mut results, false))?;
+        let has_one_base = tests.iter().all(|[base, _]| *base == tests[0][0]);
+        let mut sql = format!("CASE {}", if has_one_base { &tests[0][0] } else { "" });
+        for (test, result) in tests.iter().zip(&results) {
+            sql += &format!(" WHEN {} THEN {}", test[usize::from(has_one_base)..].join(" = "), result.sql);
+        }
         sql.extend(results.get(branches.len()).map(|result| format!(" ELSE {}", result.sql)));
-        let origin = (kind == Type::Unknown).then(|| self.sampled_origin(&results)).flatten();
-        Ok(Term { origin, ..Term::new(sql + " END", kind) })
+        Ok(common.named(sql + " END"))
     }
-}
-
-fn members<'e>(value: &'e Expr<'e>) -> &'e [Expr<'e>] {
-    if let Expr::Parenthesized(items) = value { items } else { std::slice::from_ref(value) }
 }
 
 fn literal<'a>(value: &Literal<'_>) -> Term<'a> {
-    let (kind, literal) = match value {
-        Literal::Numeric(digits) => (Type::Number, Some(digits.replace('_', ""))),
-        Literal::String(text) => (Type::Text, Some(unquoted(text))),
-        Literal::Blob(_) => (Type::Blob, None),
-        Literal::Null => (Type::Null, None),
-        Literal::CurrentDate | Literal::CurrentTimestamp => (Type::DateText, None),
-        Literal::CurrentTime => (Type::TimeText, None),
-        Literal::Keyword(_) => (Type::Text, None),
-    };
-    Term { literal, ..Term::new(verbatim(value), kind) }
-}
-
-fn infix<'a>(left: &Term<'a>, operator: Operator, right: &Term<'a>, kind: Type<'a>) -> Term<'a> {
-    let operator = verbatim(&operator);
-    match (&left.literal, &right.literal) {
-        (_, Some(_)) => left.wrap("", &format!(" {operator} {}", right.sql), kind),
-        (Some(_), None) => right.wrap(&format!("{} {operator} ", left.sql), "", kind),
-        (None, None) => Term::new(format!("{} {operator} {}", left.sql, right.sql), kind),
-    }
-}
-
-fn unary<'a>(operator: UnaryOperator, term: &Term<'a>) -> Result<Term<'a>> {
-    Ok(match operator {
-        UnaryOperator::Positive => term.wrap("+ ", "", term.kind),
-        UnaryOperator::Negative if term.kind.scale().is_some() => {
-            term.wrap("klamm_subtract(0, ", ")", term.kind)
+    let of = |kind| Term::new(verbatim(value), kind);
+    match value {
+        Literal::Numeric(digits) => {
+            let is_whole = digits.contains(['x', 'X']) || !digits.contains(['.', 'e', 'E']);
+            Term {
+                literal: Some(digits.replace('_', "")),
+                ..of(if is_whole { Type::Integer } else { Type::Real })
+            }
         }
-        UnaryOperator::Negative => Term {
-            literal: term.literal.as_ref().map(|digits| format!("-{digits}")),
-            ..term.numeric()?.wrap("- ", "", Type::Number)
-        },
-        UnaryOperator::Not | UnaryOperator::BitwiseNot => {
-            number(format!("{} {}", verbatim(&operator), term.native().sql))
+        Literal::String(text) | Literal::Keyword(text) => {
+            Term::string(unquoted(text), Type::Text).loose(instant(&unquoted(text)).is_some())
         }
-    })
-}
-
-fn arithmetic(terms: [Term<'_>; 2], operator: Operator) -> Result<Term<'_>> {
-    let is_sum = matches!(operator, Operator::Add | Operator::Subtract);
-    if is_sum
-        && terms[0].kind == (Type::Time { time: Temporal::DATE, has_ticks: false })
-        && terms[1].kind == Type::Number
-    {
-        return Ok(infix(&terms[0].ticks(Temporal::DATE), operator, &terms[1], Type::Epoch(Temporal::DATE))
-            .time(Kind::Date, None));
+        Literal::Blob(_) => of(Type::Blob),
+        Literal::Null => Term::null(),
+        Literal::CurrentDate => of(Type::Time(Temporal::DATE)).loose(true),
+        Literal::CurrentTimestamp => of(Type::Time(TIMESTAMP)).loose(true),
+        Literal::CurrentTime => of(Type::Time(CLOCK)).loose(true),
     }
-    let are_days =
-        operator == Operator::Subtract && terms.iter().all(|term| term.kind.time() == Some(Temporal::DATE));
-    let [left, right] =
-        terms.map(|term| if are_days { Ok(term.ticks(Temporal::DATE)) } else { term.numeric() });
-    let (left, right) = (left?, right?);
-    if is_sum
-        && matches!((left.kind, right.kind), (Type::Epoch(one), Type::Epoch(other)) if one.tick() != other.tick())
-    {
-        return refuse("these times have different units: convert both with unixepoch(…) or julianday(…)");
-    }
-    if operator == Operator::Divide && (left.kind.is_packed() || right.kind.is_packed()) {
-        return Ok(number(format!("klamm_divide({})", listed(&[left.decimal(), right.decimal()]))));
-    }
-    if let Some(constant) = fold(&left, operator, &right) {
-        return Ok(constant);
-    }
-    let is_exact = left.kind.is_packed() || right.kind.is_packed();
-    let names = [
-        (Operator::Add, "add"),
-        (Operator::Subtract, "subtract"),
-        (Operator::Multiply, "multiply"),
-        (Operator::Modulus, "remainder"),
-    ];
-    let exact = names.iter().find(|(known, _)| *known == operator).map(|(_, name)| {
-        let terms = [left.decimal(), right.decimal()];
-        let [one, other] = terms.each_ref().map(|term| term.kind.scale().unwrap_or(0));
-        let scale = if operator == Operator::Multiply { one.saturating_add(other) } else { one.max(other) };
-        Term::new(format!("klamm_{name}({})", listed(&terms)), Type::Decimal(scale))
-    });
-    if is_exact && let Some(exact) = exact {
-        return Ok(exact);
-    }
-    // Only a constant is surely a duration: the difference of two times is no time.
-    let is_shift = is_sum && matches!(left.kind, Type::Epoch(_)) && !right.sql.contains(char::is_alphabetic);
-    let kind = if is_shift { left.kind } else { Type::Number };
-    Ok(Term { exact: exact.map(Box::new), ..infix(&left.native(), operator, &right.native(), kind) })
-}
-
-/// Computes constants with a fraction exactly: as doubles, 0.06 + 0.01 is less than 0.07.
-fn fold<'a>(left: &Term<'a>, operator: Operator, right: &Term<'a>) -> Option<Term<'a>> {
-    let (one, other) = (decimal::parse(left.literal.as_ref()?)?, decimal::parse(right.literal.as_ref()?)?);
-    let scale =
-        Some(one.fractional_digit_count().max(other.fractional_digit_count())).filter(|scale| *scale > 0)?;
-    let results = [
-        (Operator::Add, &one + &other),
-        (Operator::Subtract, &one - &other),
-        (Operator::Multiply, one * other),
-    ];
-    let (_, result) = results.into_iter().find(|(known, _)| *known == operator)?;
-    let digits = decimal::format(&result.with_scale(result.fractional_digit_count().max(scale)));
-    Some(Term { sql: format!("({digits})"), literal: Some(digits), ..number(String::new()) })
-}
-
-/// SQLite reads the names of types that it lacks as "numeric", so that a date would become its year.
-fn cast<'a>(term: &Term<'a>, target: Option<&ast::Type<'_>>) -> Result<Term<'a>> {
-    let name = target.map(|target| target.name.to_ascii_lowercase()).unwrap_or_default();
-    let has = |parts: &str| parts.split(' ').any(|part| name.contains(part));
-    let native = |term: Term<'a>, kind| term.wrap("CAST(", &format!(" AS{})", optional(target)), kind);
-    let places = target.and_then(|target| target.size.as_ref()).map(|size| match size {
-        TypeSize::MaxSize(_) => 0,
-        TypeSize::TypeSize(_, scale) => {
-            integer(scale).and_then(|scale| u8::try_from(scale).ok()).unwrap_or(u8::MAX)
-        }
-    });
-    Ok(match (name.as_str(), places) {
-        ("decimal" | "numeric", Some(places)) => {
-            term.numeric()?.decimal().wrap("klamm_round(", &format!(", {places})"), Type::Decimal(places))
-        }
-        ("decimal", None) => term.numeric()?.decimal(),
-        ("numeric", None) if term.kind.scale().is_some() => term.clone(),
-        ("date", _) => term.time(Kind::Date, None).ticks(Temporal::DATE).time(Kind::Date, None),
-        _ if has("timestamp datetime") => Term {
-            kind: Type::Time { time: Kind::Utc.with_digits(0), has_ticks: false },
-            unpacked: None,
-            ..term.time(Kind::Utc, None)
-        },
-        ("string" | "uuid", _) => term.text().wrap("CAST(", " AS TEXT)", Type::Text),
-        ("boolean" | "bool", _) => term.native().wrap("(klamm_number(", ") != 0)", Type::Number),
-        // The year, or the hour.
-        _ if has("int") && matches!(term.kind, Type::DateText | Type::TimeText) => {
-            native(term.clone(), Type::Number)
-        }
-        _ if has("int") => native(
-            term.numeric()?.text(),
-            if let Type::Epoch(_) = term.kind { term.kind } else { Type::Number },
-        ),
-        _ if has("char clob text") => native(term.text(), Type::Text),
-        _ if has("blob") => native(term.text(), Type::Blob),
-        _ if has("real floa doub num") => native(term.numeric()?.native(), Type::Number),
-        _ => {
-            return refuse(format!(
-                "cannot cast to '{name}': use integer, real, decimal, text, blob, boolean, date or timestamp"
-            ));
-        }
-    })
 }

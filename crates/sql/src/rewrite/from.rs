@@ -1,272 +1,270 @@
-//! The tables of a `SELECT`, and the columns that its names refer to.
+//! The tables of a `SELECT`, and their joins.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use sqlite3_parser::ast::{
     As, Expr, FromClause, JoinConstraint, JoinOperator, JoinType, QualifiedName, SelectTable,
 };
 
-use super::narrow::Area;
-use super::{Result, Rewriter, Term, Type, folded, listed, optional, refuse, verbatim};
-use crate::database::{LATEST, MAIN};
+use super::document::Document;
+use super::names::{Column, Rank, Relation};
+use super::select::Purpose;
+use super::unify::unify;
+use super::{Result, Rewriter, Term, Type, listed, refuse, verbatim};
+use crate::database::quoted;
+use crate::seen::{ARRAY, OBJECT};
+use crate::syntax::{folded, unquoted};
 use klamm_schema::value::Shape;
 
-/// Folded names with their values.
-pub type Columns<'a> = Vec<(String, Term<'a>)>;
+const TABLE_FUNCTIONS: [&str; 4] = ["json_each", "json_tree", "jsonb_each", "jsonb_tree"];
 
-/// A common table expression.
-pub struct Common<'a> {
-    pub name: String,
-    pub columns: Columns<'a>,
-    pub is_defined: bool,
-    /// True if it is used before its types are known, as by recursion. It then has only native values.
-    pub is_untyped: bool,
-}
-
-#[derive(Default)]
-pub struct Relation<'a> {
-    pub name: String,
-    pub columns: Columns<'a>,
-    /// Columns that `USING` has merged into those of an earlier table.
-    pub merged: Vec<String>,
-    /// Its index in the reads of topics, if a condition can narrow it.
-    pub read: Option<usize>,
-    /// True in a nested join with merged columns, which SQLite moves to other places in `*`.
-    pub is_reordered: bool,
-    /// Aliases of the joins in parentheses around it.
-    joins: Vec<String>,
-    topic: Option<usize>,
-}
-
-#[derive(Default)]
-pub struct Scope<'a> {
-    pub relations: Vec<Relation<'a>>,
-    pub aliases: Columns<'a>,
-}
-
-fn find<'c, 'a>(columns: &'c Columns<'a>, name: &str) -> Option<&'c Term<'a>> {
-    columns.iter().find(|(known, _)| known == name).map(|(_, term)| term)
+/// A part of `FROM`. Expressions wait, as they may use later tables and aliases.
+pub enum Piece<'a> {
+    Sql(String),
+    On(&'a Expr<'a>),
+    Arguments(&'a [Expr<'a>]),
 }
 
 pub fn alias(alias: Option<&As<'_>>) -> Option<String> {
-    alias.map(|(As::As(name) | As::Elided(name))| folded(name.0))
+    alias.map(|(As::As(name) | As::Elided(name))| unquoted(name.0))
 }
 
-/// The alias after parentheses renames a single table. The tables of a join keep their own names too.
-fn nest(relations: &mut [Relation<'_>], alias: Option<String>) {
-    let is_reordered = relations.iter().any(|relation| !relation.merged.is_empty());
-    match (relations, alias) {
-        ([only], Some(alias)) => only.name = alias,
-        (relations, alias) => {
-            for relation in relations {
-                relation.is_reordered |= is_reordered;
-                relation.joins.extend(alias.clone());
+impl<'a> Rewriter<'a> {
+    /// The result of a query as a table. As in SQLite, repeated names get a number.
+    pub(super) fn derived(&mut self, sql: &str, mut columns: Vec<Column<'a>>) -> (String, Relation<'a>) {
+        if self.topics.is_none() {
+            // In the survey, every topic has every field. The first of a name stands for all.
+            let mut fields = BTreeMap::<_, Column<'a>>::new();
+            for column in columns.extract_if(.., |column| column.is_hidden) {
+                fields
+                    .entry(column.name.clone())
+                    .and_modify(|first| first.stored.extend(&column.stored))
+                    .or_insert(column);
+            }
+            columns.extend(fields.into_values());
+        }
+        let (label, mut taken) = (self.label("table"), BTreeSet::new());
+        for column in &mut columns {
+            column.term.sql = format!("{label}.{}", column.term.sql);
+            let (name, mut number) = (column.name.clone(), 0);
+            while !column.is_hidden && !taken.insert(column.name.to_ascii_lowercase()) {
+                number += 1;
+                column.name = format!("{name}:{number}");
             }
         }
-    }
-}
-
-pub fn is_boolean(name: &str) -> bool {
-    name.eq_ignore_ascii_case("true") || name.eq_ignore_ascii_case("false")
-}
-
-/// The table and the name of a column.
-pub fn reference(expression: &Expr<'_>) -> Option<(Option<String>, String)> {
-    if let Expr::Qualified(table, name) | Expr::DoublyQualified(_, table, name) = expression {
-        return Some((Some(folded(table.0)), folded(name.0)));
-    }
-    matches!(expression, Expr::Id(_) | Expr::Name(_)).then(|| (None, folded(&expression.to_string())))
-}
-
-impl<'a> Rewriter<'a, '_> {
-    pub(super) fn scope(&mut self) -> &mut Scope<'a> {
-        self.scopes.last_mut().expect("a SELECT has begun")
+        (format!("{sql} AS {label}"), Relation { columns, ..Relation::default() })
     }
 
-    /// The operand of a JSON path or function, where `value` plainly means the whole value.
-    pub(super) fn document(&mut self, expression: &Expr<'_>) -> Result<Term<'a>> {
-        if reference(expression).is_some_and(|(_, name)| name == "value") {
-            self.column(expression, false)
+    pub(super) fn table(&mut self, table: &QualifiedName<'_>) -> Result<(String, Relation<'a>)> {
+        let name = unquoted(table.name.0);
+        let (sql, relation) = match table.db_name.as_ref().map(|schema| unquoted(schema.0)) {
+            None => self.common(&name).unwrap_or_else(|| self.topic(&name, false)),
+            Some(schema) if schema.eq_ignore_ascii_case("latest") => self.topic(&name, true),
+            Some(schema) if schema.eq_ignore_ascii_case("main") => self.topic(&name, false),
+            Some(schema) => refuse(format!(
+                "a topic name with dots needs double quotes: {}",
+                quoted(&format!("{schema}.{name}"))
+            )),
+        }?;
+        Ok((sql, Relation { name: name.to_ascii_lowercase(), ..relation }))
+    }
+
+    /// The arguments of `json_each` or a relative, and the place that they lead to.
+    fn arguments(&mut self, arguments: &'a [Expr<'a>]) -> Result<(String, Document<'a>)> {
+        self.found.wanted.has_items = true;
+        let terms =
+            arguments.iter().map(|one| Ok(self.document(one)?.native())).collect::<Result<Vec<_>>>()?;
+        let [json, path] = &terms[..] else {
+            return Ok((listed(&terms), terms.first().map(|json| json.document.clone()).unwrap_or_default()));
+        };
+        let target = self.follow(json, path)?;
+        let is_nullable = target.document.0.iter().any(|part| matches!(part.shape, Shape::Nullable(..)));
+        let sql = if target.path.sql == path.sql && !is_nullable {
+            listed(&terms)
         } else {
-            self.term(expression)
-        }
+            // JSON's null would give a row.
+            format!("nullif({} -> {}, 'null')", json.sql, target.path.sql)
+        };
+        Ok((sql, target.document))
     }
 
-    pub(super) fn column(&mut self, expression: &Expr<'_>, may_mean_field: bool) -> Result<Term<'a>> {
-        let (sql, (table, name)) = (expression.to_string(), reference(expression).unwrap_or_default());
-        for (level, scope) in self.scopes.iter().rev().enumerate() {
-            let by_name =
-                |relation: &&Relation<'_>| table.as_ref().is_none_or(|table| *table == relation.name);
-            let by_join =
-                |relation: &&Relation<'_>| table.as_ref().is_some_and(|table| relation.joins.contains(table));
-            for relation in
-                scope.relations.iter().filter(by_name).chain(scope.relations.iter().filter(by_join))
-            {
-                if let Some(topic) =
-                    relation.topic.filter(|topic| may_mean_field && self.topics[*topic].hides(&name))
-                {
-                    self.done.warnings.insert((topic, format!("{name} is a column of every topic. The value's field of that name is value->>'{name}'")));
-                }
-                if let Some(term) = find(&relation.columns, &name) {
-                    return Ok(term.usable()?.named(sql));
-                }
-            }
-            // A UNION may still convert the result column itself.
-            if let Some(term) = find(&scope.aliases, &name).filter(|_| table.is_none()) {
-                return Ok(term.named(if level == 0 { format!("({})", term.sql) } else { sql }));
-            }
-        }
-        Ok(Term::new(sql, if is_boolean(&name) { Type::Number } else { Type::Unknown }))
-    }
-
-    pub(super) fn table(&mut self, table: &QualifiedName<'_>) -> Relation<'a> {
-        let mut relation = Relation { name: folded(table.name.0), ..Relation::default() };
-        if let Some(common) =
-            self.commons.iter_mut().rfind(|common| table.db_name.is_none() && common.name == relation.name)
-        {
-            common.is_untyped |= !common.is_defined;
-            relation.columns.clone_from(&common.columns);
-        } else if let Some(index) =
-            self.topics.iter().position(|topic| topic.source.topic.eq_ignore_ascii_case(&relation.name))
-        {
-            let is_latest = table.db_name.as_ref().is_some_and(|schema| folded(schema.0) == LATEST);
-            relation.columns = self.topics[index].columns(index, if is_latest { LATEST } else { MAIN });
-            (relation.topic, relation.read) = (Some(index), (!is_latest).then_some(self.done.reads.len()));
-            self.done.reads.push((index, vec![Area::ALL]));
-        }
-        relation
-    }
-
-    /// `json_each` and its relatives.
     fn table_function(
         &mut self,
-        name: &QualifiedName<'_>,
-        arguments: &[Expr<'_>],
+        function: String,
+        arguments: &'a [Expr<'a>],
+        pieces: &mut Vec<Piece<'a>>,
     ) -> Result<(String, Relation<'a>)> {
-        let mut terms =
-            arguments.iter().map(|one| Ok(self.document(one)?.native())).collect::<Result<Vec<_>>>()?;
-        let mut kind = terms.first().map(|json| json.kind);
-        if let [json, path] = &terms[..] {
-            let target = self.follow(json, path)?;
-            kind = Some(Type::Json(target.shape));
-            terms = if target.path.sql == path.sql && !matches!(target.shape, Shape::Nullable(..)) {
-                terms
-            } else {
-                // JSON's null would give a row.
-                vec![json.wrap("nullif((", &format!(") -> {}, 'null')", target.path.sql), Type::Unknown)]
-            };
+        if !TABLE_FUNCTIONS.contains(&&*function) {
+            return refuse(format!("no such table function: {function}. Use json_each or json_tree"));
         }
-        let function = folded(name.name.0);
-        let value = if function == "json_each"
-            && let Some(Type::Json(shape)) = kind
-            && let Shape::Array(item) | Shape::Map(item) = shape.non_null()
-        {
-            let Term { kind, labels, .. } = Term::default().extract("", item, false);
-            let is_date =
-                kind.time().is_some_and(|time| time.kind != klamm_schema::value::time::Kind::TimeOfDay);
-            Term {
-                labels,
-                kind: if is_date { Type::DateText } else { Term::new(String::new(), kind).native().kind },
-                ..Term::default()
-            }
-        } else {
-            Term::default()
+        let state = (self.scopes.len(), self.visible.len());
+        let (piece, document) = self
+            .arguments(arguments)
+            .map_or((Piece::Arguments(arguments), Document::default()), |(sql, document)| {
+                (Piece::Sql(sql), document)
+            });
+        self.scopes.truncate(state.0);
+        self.visible.truncate(state.1);
+        pieces.extend([Piece::Sql(format!("{function}(")), piece]);
+        let (label, kinds) = (self.label("table"), document.kinds());
+        // A scalar is its own item.
+        let has_items = function == "json_each"
+            && (kinds & !(ARRAY | OBJECT) == 0
+                || kinds == crate::seen::TEXT && document.items().kinds() != 0);
+        let items = if has_items { document.items() } else { Document::default() };
+        let column = |name: &str| {
+            let of = |kind| Term::new(format!("{label}.{}", quoted(name)), kind);
+            let mut term = match name {
+                "value" => items.typed(of(Type::Any), None),
+                "key" if has_items && kinds == ARRAY => of(Type::Integer),
+                "key" if has_items && kinds == OBJECT => of(Type::Text).loose(true),
+                "key" | "atom" => of(Type::Any),
+                "id" | "parent" => of(Type::Integer),
+                _ => of(Type::Text),
+            };
+            term.traits.has_ticks = false;
+            let rank = if matches!(name, "key" | "value") { Rank::Declared } else { Rank::Internal };
+            Column { rank, ..Column::new(name, term) }
         };
-        let column =
-            |name: &str| (name.to_owned(), if name == "value" { value.clone() } else { Term::default() });
         let columns = "key value type atom id parent fullkey path".split(' ').map(column).collect();
-        Ok((
-            format!("{name}({})", listed(&terms)),
-            Relation { name: function, columns, ..Relation::default() },
-        ))
+        Ok((format!(") AS {label}"), Relation { name: function, columns, ..Relation::default() }))
     }
 
-    /// Adds the tables to the scope. Returns the clause in pieces, each followed by a condition, which may use later tables and aliases.
-    pub(super) fn tables<'e>(
-        &mut self,
-        from: &'e FromClause<'e>,
-    ) -> Result<Vec<(String, Option<&'e Expr<'e>>)>> {
+    fn add_table(&mut self, table: &'a SelectTable<'a>, pieces: &mut Vec<Piece<'a>>) -> Result<()> {
+        let ((sql, relation), name) = match table {
+            SelectTable::Table(table, name, _) => (self.table(table)?, name),
+            SelectTable::TableCall(function, arguments, name) => {
+                (self.table_function(folded(function.name.0), arguments.unwrap_or_default(), pieces)?, name)
+            }
+            SelectTable::Select(select, name) => {
+                // It cannot see the tables beside it.
+                let own = std::mem::take(self.scope());
+                let query = self.select(select, Purpose::Table(None))?;
+                *self.scope() = own;
+                (self.derived(&format!("({})", query.sql), query.columns), name)
+            }
+            SelectTable::Sub(inner, name) => {
+                let (start, inner) = (self.scope().relations.len(), self.tables(inner)?);
+                let name = alias(name.as_ref()).map(|name| name.to_ascii_lowercase());
+                if let [only] = &mut self.scope().relations[start..] {
+                    only.name = name.unwrap_or_else(|| only.name.clone());
+                    pieces.extend(inner);
+                } else {
+                    self.scope().relations[start..]
+                        .iter_mut()
+                        .for_each(|relation| relation.joins.extend(name.clone()));
+                    pieces.extend(
+                        [Piece::Sql("(".to_owned())]
+                            .into_iter()
+                            .chain(inner)
+                            .chain([Piece::Sql(")".to_owned())]),
+                    );
+                }
+                return Ok(());
+            }
+        };
+        pieces.push(Piece::Sql(sql));
+        let name = alias(name.as_ref()).map_or(relation.name, |name| name.to_ascii_lowercase());
+        self.scope().relations.push(Relation { name, ..relation });
+        Ok(())
+    }
+
+    /// Adds the tables to the scope.
+    pub(super) fn tables(&mut self, from: &'a FromClause<'a>) -> Result<Vec<Piece<'a>>> {
         let (mut pieces, start) = (Vec::new(), self.scope().relations.len());
-        let joins = from
-            .joins
-            .iter()
-            .flatten()
-            .map(|join| (Some(&join.operator), &join.table, join.constraint.as_ref()));
-        for (operator, table, constraint) in
-            from.select.map(|first| (None, first, None)).into_iter().chain(joins)
-        {
-            let before = self.scope().relations.len();
-            pieces.push((optional(operator), None));
-            let (sql, relation, name) = match table {
-                SelectTable::Table(table, name, _) => (table.to_string(), Some(self.table(table)), name),
-                SelectTable::TableCall(function, arguments, name) => {
-                    let (sql, relation) = self.table_function(function, arguments.unwrap_or_default())?;
-                    (sql, Some(relation), name)
+        from.select.map(|first| self.add_table(first, &mut pieces)).transpose()?;
+        for join in from.joins.iter().flatten() {
+            let kind =
+                if let JoinOperator::TypedJoin(Some(kind)) = join.operator { kind } else { JoinType::INNER };
+            pieces.push(Piece::Sql(format!(" {} ", verbatim(&join.operator).replace("NATURAL", ""))));
+            let middle = self.scope().relations.len();
+            self.add_table(&join.table, &mut pieces)?;
+            let names: Vec<_> = match (&join.constraint, kind.contains(JoinType::NATURAL)) {
+                (Some(_), true) => return refuse("a NATURAL join cannot have ON or USING"),
+                (Some(JoinConstraint::On(condition)), _) => {
+                    pieces.push(Piece::On(condition));
+                    continue;
                 }
-                SelectTable::Select(select, name) => {
-                    // It cannot see the tables beside it.
-                    let own = std::mem::take(self.scope());
-                    let query = self.select(select)?;
-                    *self.scope() = own;
-                    (
-                        format!("({query})"),
-                        Some(Relation { columns: query.columns(), ..Relation::default() }),
-                        name,
-                    )
+                (Some(JoinConstraint::Using(names)), _) => {
+                    names.iter().map(|name| unquoted(name.0)).collect()
                 }
-                SelectTable::Sub(inner, name) => {
-                    pieces.push((" (".to_owned(), None));
-                    pieces.extend(self.tables(inner)?);
-                    // SQLite ignores parentheses around the first tables, unless they have an alias.
-                    if operator.is_some() || name.is_some() {
-                        nest(&mut self.scope().relations[before..], alias(name.as_ref()));
-                    }
-                    (")".to_owned(), None, name)
-                }
+                (None, true) => self.shared_names(start, middle),
+                (None, false) => continue,
             };
-            self.scope().relations.extend(relation.map(|relation| Relation {
-                name: alias(name.as_ref()).unwrap_or(relation.name),
-                ..relation
-            }));
-            let sql = format!(" {sql}{}", optional(name.as_ref()));
-            match constraint {
-                Some(JoinConstraint::On(condition)) => pieces.push((sql, Some(condition))),
-                Some(using @ JoinConstraint::Using(names)) => {
-                    self.merge(start..before, |name| names.iter().any(|used| folded(used.0) == name))?;
-                    pieces.push((format!("{sql} {}", verbatim(using)), None));
-                }
-                None => pieces.push((sql, None)),
-            }
-            if matches!(operator, Some(JoinOperator::TypedJoin(Some(kind))) if kind.contains(JoinType::NATURAL))
-            {
-                self.merge(start..before, |_| true)?;
-            }
+            let tests = names
+                .iter()
+                .map(|name| self.merge([start, middle], name, kind))
+                .collect::<Result<Vec<_>>>()?;
+            pieces.extend((!tests.is_empty()).then(|| Piece::Sql(format!(" ON {}", tests.join(" AND ")))));
         }
         Ok(pieces)
     }
 
-    /// Joins the last tables with those on their `left` by columns of the same name, which leaves no room for a conversion.
-    fn merge(&mut self, left: std::ops::Range<usize>, is_used: impl Fn(&str) -> bool) -> Result<()> {
-        let mut relations = std::mem::take(&mut self.scope().relations);
-        let (earlier, later) = relations.split_at_mut(left.end);
-        for relation in later {
-            for (name, term) in relation.columns.iter().filter(|(name, _)| is_used(name)) {
-                let Some(other) = earlier[left.start..].iter().find_map(|other| find(&other.columns, name))
-                else {
-                    continue;
-                };
-                self.question_envelope_keys(&[other, term]);
-                let (one, another) = (self.class(other.usable()?), self.class(term.usable()?));
-                if one != another
-                    && (one.and(another).is_some() || term.kind.is_packed() || other.kind.is_packed())
-                {
-                    return refuse(format!(
-                        "{name} has different types in the joined tables: compare them with ON, which converts"
-                    ));
-                }
-                self.done.joined.extend([term, other].into_iter().filter_map(|term| term.origin.clone()));
-                relation.merged.push(name.clone());
-            }
+    pub(super) fn pieces(&mut self, pieces: Vec<Piece<'a>>) -> Result<String> {
+        let text = |piece| match piece {
+            Piece::Sql(sql) => Ok(sql),
+            Piece::On(condition) => self.condition("ON", Some(condition)),
+            Piece::Arguments(arguments) => Ok(self.arguments(arguments)?.0),
+        };
+        pieces.into_iter().map(text).collect()
+    }
+
+    /// The names for a `NATURAL` join of the tables before and after `middle`.
+    fn shared_names(&mut self, start: usize, middle: usize) -> Vec<String> {
+        let (left, right) = self.scope().relations[start..].split_at(middle - start);
+        let [left, right] =
+            [left, right].map(|side| Vec::from_iter(side.iter().flat_map(|relation| &relation.columns)));
+        let is_shared = |one: &&&Column<'_>| {
+            let is_same = |other: &&Column<'_>| {
+                other.name.eq_ignore_ascii_case(&one.name)
+                    && other.rank != Rank::Absent
+                    && !(one.is_hidden && other.is_hidden)
+            };
+            !one.is_merged && one.rank != Rank::Absent && left.iter().any(is_same)
+        };
+        let names: Vec<_> = right.iter().filter(is_shared).map(|column| column.name.clone()).collect();
+        if [left, right].iter().all(|side| side.iter().any(|column| !column.stored.is_empty())) {
+            self.warn(None, "a NATURAL join of topics compares whole records with their offsets: name the fields with USING");
         }
-        self.scope().relations = relations;
-        Ok(())
+        names
+    }
+
+    /// Makes one column of those with this name before and after `middle`. Returns their comparison.
+    fn merge(&mut self, [start, middle]: [usize; 2], name: &str, kind: JoinType) -> Result<String> {
+        let (mut places, mut terms) = (Vec::new(), Vec::new());
+        for side in [start..middle, middle..self.scope().relations.len()] {
+            let mut found = Vec::new();
+            for table in side {
+                let relation = &self.scope().relations[table];
+                found.extend(
+                    relation
+                        .position(name)?
+                        .map(|index| ((table, index), relation.columns[index].unqualified())),
+                );
+            }
+            if self.topics.is_none() {
+                found.iter().for_each(|(_, column)| self.mark(column));
+            }
+            let Some((place, column)) =
+                found.into_iter().min_by_key(|(_, column)| (column.is_merged, column.rank))
+            else {
+                return refuse(format!("cannot join using column {name}: it is not in both tables"));
+            };
+            places.push(place);
+            terms.push(self.bind(column).term);
+        }
+        let test = self.compare(&terms[0], "=", &terms[1])?;
+        let joined = if kind.contains(JoinType::LEFT | JoinType::RIGHT) {
+            self.typed(unify(&mut terms, false))?.named(format!("coalesce({})", listed(&terms)))
+        } else {
+            terms.swap_remove(kind.contains(JoinType::RIGHT).into())
+        };
+        let relations = &mut self.scope().relations;
+        let right = &mut relations[places[1].0].columns[places[1].1];
+        right.is_merged = true;
+        let is_hidden = right.is_hidden;
+        let left = &mut relations[places[0].0].columns[places[0].1];
+        (left.joined, left.is_hidden) = (Some(joined), left.is_hidden && is_hidden);
+        Ok(test)
     }
 }

@@ -1,140 +1,238 @@
-//! Gives a statement the types that SQLite lacks, by writing it again with conversions.
+//! Resolves the names of a statement, gives its expressions types, and writes it again for SQLite, which lacks most of them.
 //!
-//! SQLite has compiled the statement before, so it is valid. Decimals and times travel as [blobs](crate::functions::exact) through
-//! the operations that are known to keep their meaning. Any other gets a number or a text from [`Term::native`].
+//! A survey before the topics are read takes every name for a possible field, and finds what to load. The rewrite after the
+//! reading knows the fields and their types. Its result names only its own tables and columns, and the functions in
+//! [`signatures`].
+
+#![expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "most rules concern a few of many types or kinds of syntax"
+)]
 
 mod calls;
+mod casts;
 mod compare;
+mod describe;
+mod document;
 mod expression;
 mod from;
+mod names;
 pub mod narrow;
 mod path;
 mod select;
+pub mod signatures;
 mod term;
+mod topics;
 mod unify;
+mod window;
+mod with;
 
 use std::collections::BTreeSet;
 use std::fmt;
 
 use rusqlite::Connection;
 use sqlite3_parser::ast::fmt::ToTokens;
-use sqlite3_parser::ast::{Cmd, Stmt};
-use sqlite3_parser::lexer::Scanner;
-use sqlite3_parser::lexer::sql::{Parser, TokenType, Tokenizer};
-use sqlite3_parser::{Bump, FallibleIterator as _};
 
+use crate::columns::Column as Stored;
 use crate::error::Error;
-use crate::fields::{Topic, named_in};
-use from::{Common, Scope};
+use crate::plan::{Source, Topic};
+use crate::seen::Wanted;
+use crate::syntax::{Form, Statement};
+use crate::wire::Json;
+use klamm_schema::value::time::Temporal;
+use names::{Scope, Uses};
 use narrow::Area;
-pub use term::{Origin, Term, Type};
+use select::Purpose;
+pub use term::Origin;
+use term::{Term, Type};
+use with::Common;
 
 type Result<T> = std::result::Result<T, Error>;
 
-#[derive(Default)]
-pub struct Rewritten<'a> {
-    pub sql: String,
-    /// Of the result's columns.
-    pub types: Vec<Type<'a>>,
-    /// The operands of joins.
-    pub joined: BTreeSet<Origin>,
-    /// For each use of a topic, its index and the records that can affect the result.
-    pub reads: Vec<(usize, Vec<Area>)>,
-    /// Number of rows that complete the result, if further records can only append rows.
-    pub enough: Option<u32>,
-    /// With the index of their topic.
-    pub warnings: BTreeSet<(usize, String)>,
+/// How the values of a result column are printed.
+#[derive(Clone, Copy)]
+pub enum Shown {
+    Plain(Option<Json>),
+    Decimal(u8),
+    Time(Temporal),
 }
 
-struct Rewriter<'a, 'd> {
-    database: &'d Connection,
-    topics: &'a [Topic],
+#[derive(Default)]
+pub struct Rewritten {
+    pub sql: String,
+    /// `None` if SQLite names them.
+    pub columns: Option<Vec<(String, Shown)>>,
+    /// The operands of joins.
+    pub joined: BTreeSet<Origin>,
+    /// The sources whose fields it uses.
+    pub with_fields: Vec<usize>,
+    /// With the index of their source.
+    pub warnings: BTreeSet<(usize, String)>,
+    /// True if records beyond a `LIMIT` could change its rows.
+    pub needs_all: bool,
+}
+
+/// What a pass over the statement has met.
+#[derive(Default)]
+struct Found {
+    sources: Vec<Source>,
+    /// The stored columns that it reads, with the index of their source.
+    stored: BTreeSet<(usize, Stored)>,
+    /// The lowercase names of the hidden columns that it uses.
+    hidden: BTreeSet<String>,
+    /// The names of fields and in paths.
+    wanted: Wanted,
+    /// For each use of a source, its index and the records that can affect the result.
+    reads: Vec<(usize, Vec<Area>)>,
+    has_aggregate: bool,
+    /// Texts that are sorted, and those that are compared with numbers.
+    sorted: BTreeSet<Origin>,
+    counted: BTreeSet<Origin>,
+}
+
+struct Rewriter<'a> {
+    database: &'a Connection,
+    statement: &'a Statement<'a>,
+    /// `None` in the survey.
+    topics: Option<&'a [Topic]>,
+    /// The lowercase names that may mean hidden columns.
+    hidden: &'a BTreeSet<String>,
+    /// Those that `*` shows in the result.
+    shown: BTreeSet<String>,
     /// The innermost is last.
     scopes: Vec<Scope<'a>>,
     commons: Vec<Common<'a>>,
-    /// True once the outermost `SELECT` has begun.
-    has_begun: bool,
-    has_aggregate: bool,
-    has_packed_window: bool,
+    /// The indexes of the commons that are in scope.
+    visible: Vec<usize>,
+    /// Of the result column that is being rewritten.
+    uses: Uses,
+    labels: usize,
+    depth: usize,
     /// True within the modifier of a date function, where a time can only mean its number.
     is_in_modifier: bool,
-    /// Fields that have different types in values that were combined.
-    conflicts: BTreeSet<String>,
-    /// The constants among the results of `CASE`, `coalesce` and the like so far.
-    alternatives: BTreeSet<String>,
-    done: Rewritten<'a>,
+    found: Found,
+    done: Rewritten,
 }
 
-/// The database tells the types of fields without a schema.
-pub fn rewrite<'a>(database: &Connection, sql: &str, topics: &'a [Topic]) -> Result<Rewritten<'a>> {
-    let arena = Bump::new();
-    let sql = std::iter::successors(Some(sql.to_owned()), |sql| spell_offset(sql)).last().unwrap_or_default();
-    let command = Parser::new(&arena, sql.as_bytes())
-        .next()
-        .map_err(|error| Error::Failed(format!("this syntax is not supported: {error}")))?;
-    let (prefix, select) = match command {
-        Some(Cmd::Stmt(Stmt::Select(select))) => ("", select),
-        Some(Cmd::Explain(Stmt::Select(select))) => ("EXPLAIN ", select),
-        Some(Cmd::ExplainQueryPlan(Stmt::Select(select))) => ("EXPLAIN QUERY PLAN ", select),
-        _ => return refuse(crate::plan::READ_ONLY),
-    };
-    let mut rewriter = Rewriter {
-        database,
-        topics,
-        scopes: Vec::new(),
-        commons: Vec::new(),
-        has_begun: false,
-        has_aggregate: false,
-        has_packed_window: false,
-        is_in_modifier: false,
-        conflicts: BTreeSet::new(),
-        alternatives: BTreeSet::new(),
-        done: Rewritten::default(),
-    };
-    let query = rewriter.select(select)?;
-    let mut done = Rewritten { sql: format!("{prefix}{query}"), ..rewriter.done };
-    for (index, topic) in topics.iter().enumerate() {
-        done.warnings.extend(topic.version_warnings(&sql).into_iter().map(|warning| (index, warning)));
-    }
-    for name in named_in(&sql, &rewriter.conflicts) {
-        let warning = format!(
-            "'{name}' has different types in the combined topics: select it from each, instead of the whole value"
-        );
-        done.warnings.insert((0, warning));
-    }
-    if prefix.is_empty() {
-        done.types = query.columns().into_iter().map(|(_, term)| term.kind).collect();
-        done.enough =
-            narrow::enough(select, topics).filter(|_| done.reads.len() == 1 && !rewriter.has_aggregate);
-    }
-    Ok(done)
-}
-
-/// Writes one `LIMIT a, b` as `LIMIT b OFFSET a`. The parser would take `b` for the offset.
-fn spell_offset(sql: &str) -> Option<String> {
-    // For each open parenthesis, the ends of its `LIMIT` and of the comma after that.
-    let (mut scanner, mut levels, mut last) =
-        (Scanner::new(Tokenizer::new()), vec![(None::<usize>, None::<usize>)], 0);
-    loop {
-        let (_, token, end) = scanner.scan(sql.as_bytes()).ok()?;
-        match (token.map(|(_, kind)| kind), levels.last_mut()?) {
-            (None | Some(TokenType::TK_RP | TokenType::TK_SEMI), &mut (Some(limit), Some(comma))) => {
-                return Some(format!(
-                    "{} {} OFFSET {} {}",
-                    &sql[..limit],
-                    &sql[comma..last],
-                    &sql[limit..comma - 1],
-                    &sql[last..]
-                ));
-            }
-            (None, _) => return None,
-            (Some(TokenType::TK_LIMIT), (limit, _)) => *limit = Some(end),
-            (Some(TokenType::TK_COMMA), (Some(_), comma)) => *comma = Some(end),
-            (Some(TokenType::TK_LP), _) => levels.push((None, None)),
-            (Some(TokenType::TK_RP), _) => drop(levels.pop()),
-            _ => {}
+impl<'a> Rewriter<'a> {
+    fn new(database: &'a Connection, statement: &'a Statement<'a>, hidden: &'a BTreeSet<String>) -> Self {
+        Self {
+            database,
+            statement,
+            topics: None,
+            hidden,
+            shown: BTreeSet::new(),
+            scopes: Vec::new(),
+            commons: Vec::new(),
+            visible: Vec::new(),
+            uses: Uses::default(),
+            labels: 0,
+            depth: 0,
+            is_in_modifier: false,
+            found: Found::default(),
+            done: Rewritten::default(),
         }
-        last = end;
+    }
+
+    /// A name that nothing else in the rewritten statement has.
+    fn label(&mut self, kind: &str) -> String {
+        self.labels += 1;
+        format!("{kind}{}", self.labels)
+    }
+
+    /// Ignores an error about types in the survey, which does not know them.
+    fn typed<T: Default>(&self, result: Result<T>) -> Result<T> {
+        if self.topics.is_none() { Ok(result.unwrap_or_default()) } else { result }
+    }
+
+    fn warn(&mut self, source: Option<usize>, text: &str) {
+        let topic = source.map(|index| format!("{}: ", self.found.sources[index].topic)).unwrap_or_default();
+        self.done.warnings.insert((source.unwrap_or(0), topic + text));
+    }
+
+    fn warn_of_versions(&mut self, topics: &[Topic]) {
+        for (source, stored) in self.found.stored.clone() {
+            let advice = match stored {
+                Stored::Fields => "check older records, which value has as they were written",
+                Stored::Value => {
+                    "value has each record as it was written. Fields as columns follow the newest schema"
+                }
+                _ => continue,
+            };
+            for name in topics[source].types.get(&stored).iter().flat_map(|types| &types.differing) {
+                if self.found.wanted.has(name) || self.statement.words.contains(&name.to_ascii_lowercase()) {
+                    self.warn(Some(source), &format!("'{name}' differs between schema versions: {advice}"));
+                }
+            }
+        }
+    }
+}
+
+/// A statement after its survey.
+pub struct Plan<'a> {
+    statement: &'a Statement<'a>,
+    hidden: BTreeSet<String>,
+    pub sources: Vec<Source>,
+}
+
+impl<'a> Plan<'a> {
+    pub fn new(database: &Connection, statement: &'a Statement<'a>) -> Result<Self> {
+        let mut survey = Rewriter::new(database, statement, &statement.words);
+        survey.select(statement.select, Purpose::Result)?;
+        let Found { mut sources, mut stored, hidden, mut wanted, reads, has_aggregate, .. } = survey.found;
+        wanted.is_all = statement.form == Form::Describe;
+        stored.extend(wanted.is_all.then_some((0, Stored::Fields)));
+        let is_scan = statement.form == Form::Query && reads.len() == 1 && !has_aggregate;
+        let enough = narrow::enough(statement.select, &sources).filter(|_| is_scan);
+        for (index, source) in sources.iter_mut().enumerate() {
+            source.columns =
+                stored.iter().filter(|(of, _)| *of == index).map(|(_, column)| *column).collect();
+            source.areas =
+                reads.iter().filter(|(of, _)| *of == index).flat_map(|(_, areas)| areas.clone()).collect();
+            (source.wanted, source.enough) = (wanted.clone(), enough);
+        }
+        Ok(Self { statement, hidden, sources })
+    }
+
+    pub fn rewrite(&self, database: &Connection, topics: &[Topic]) -> Result<Rewritten> {
+        let start = |shown| Rewriter {
+            topics: Some(topics),
+            shown,
+            found: Found { sources: self.sources.clone(), ..Found::default() },
+            ..Rewriter::new(database, self.statement, &self.hidden)
+        };
+        let mut rewriter = start(self.hidden.clone());
+        if self.statement.form == Form::Describe {
+            return Ok(rewriter.describe(&topics[0]));
+        }
+        let mut query = rewriter.select(self.statement.select, Purpose::Result)?;
+        // Some of the names have turned out to mean something else.
+        if rewriter.found.hidden != self.hidden {
+            rewriter = start(rewriter.found.hidden);
+            query = rewriter.select(self.statement.select, Purpose::Result)?;
+        }
+        rewriter.warn_of_versions(topics);
+        if !rewriter.found.sorted.is_disjoint(&rewriter.found.counted) {
+            rewriter.warn(
+                None,
+                "a text is compared with a number, but sorted as text: sort by cast(… as decimal)",
+            );
+        }
+        let with_fields = rewriter.found.stored.iter().filter(|(_, column)| *column == Stored::Fields);
+        let (sql, columns) = if let Form::Explain(keywords) = self.statement.form {
+            (format!("{keywords} {}", query.sql), None)
+        } else {
+            (
+                query.sql,
+                Some(query.columns.into_iter().map(|column| (column.name, column.term.shown())).collect()),
+            )
+        };
+        Ok(Rewritten {
+            sql,
+            columns,
+            with_fields: with_fields.map(|(source, _)| *source).collect(),
+            ..rewriter.done
+        })
     }
 }
 
@@ -152,20 +250,11 @@ fn optional(node: Option<&impl ToTokens>) -> String {
     node.map(|node| format!(" {}", verbatim(node))).unwrap_or_default()
 }
 
-/// The content of a name or a string.
-fn unquoted(token: &str) -> String {
-    match token.get(..1) {
-        Some("[") => token[1..token.len() - 1].to_owned(),
-        Some(quote @ ("\"" | "'" | "`")) => token[1..token.len() - 1].replace(&quote.repeat(2), quote),
-        _ => token.to_owned(),
-    }
-}
-
-/// A name as SQLite compares it.
-fn folded(token: &str) -> String {
-    unquoted(token).to_ascii_lowercase()
-}
-
 fn listed(terms: &[Term<'_>]) -> String {
     terms.iter().map(|term| term.sql.as_str()).collect::<Vec<_>>().join(", ")
+}
+
+/// A list after its keywords, or nothing.
+fn clause(keywords: &str, items: &[String]) -> String {
+    if items.is_empty() { String::new() } else { format!(" {keywords} {}", items.join(", ")) }
 }

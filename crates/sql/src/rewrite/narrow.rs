@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 use serde::{Deserialize, Serialize};
 use sqlite3_parser::ast::{Expr, Literal, OneSelect, Operator, Select, SelectTable};
 
-use super::from::reference;
-use crate::fields::Topic;
+use super::names::reference;
+use crate::plan::Source;
 
 /// A condition with more alternatives reads more than it needs.
 const AREAS_MAX: usize = 1_000;
@@ -65,6 +65,7 @@ pub fn areas(condition: &Expr<'_>, is_own: &dyn Fn(Option<&str>) -> bool) -> Vec
     let within = |column: &Expr<'_>, range| match reference(column)
         .filter(|(table, _)| is_own(table.as_deref()))?
         .1
+        .to_ascii_lowercase()
         .as_str()
     {
         "partition" => Some(Area { partitions: range, offsets: ANY }),
@@ -85,7 +86,6 @@ pub fn areas(condition: &Expr<'_>, is_own: &dyn Fn(Option<&str>) -> bool) -> Vec
             },
         )
     };
-    #[expect(clippy::wildcard_enum_match_arm, reason = "any other condition narrows nothing")]
     let found = match condition {
         Expr::Parenthesized(items) if items.len() == 1 => Some(areas(&items[0], is_own)),
         Expr::Binary(one, Operator::Or, other) => Some([areas(one, is_own), areas(other, is_own)].concat()),
@@ -117,9 +117,9 @@ pub fn areas(condition: &Expr<'_>, is_own: &dyn Fn(Option<&str>) -> bool) -> Vec
 }
 
 /// The `LIMIT` of a statement that takes the records of a topic in their order. The caller rules out aggregates.
-pub fn enough(select: &Select<'_>, topics: &[Topic]) -> Option<u32> {
+pub fn enough(select: &Select<'_>, sources: &[Source]) -> Option<u32> {
     let OneSelect::Select { from: Some(from), group_by: None, .. } = &select.body.select else { return None };
-    let is_scan = matches!((from.select, topics), (Some(SelectTable::Table(..)), [only]) if !only.source.has_latest)
+    let is_scan = matches!((from.select, sources), (Some(SelectTable::Table(..)), [only]) if !only.has_latest)
         && from.joins.is_none();
     let is_simple = select.with.is_none() && select.body.compounds.is_none() && select.order_by.is_none();
     integer(&select.limit.filter(|_| is_scan && is_simple)?.expr)?.try_into().ok()

@@ -1,26 +1,47 @@
-//! `SELECT` statements, whose result columns can be converted until they are printed.
+//! `SELECT` statements: their result columns, groups, compounds and order.
 
-use std::fmt;
+use std::collections::BTreeSet;
 
-use sqlite3_parser::ast::{CompoundOperator, Expr, Materialized, OneSelect, ResultColumn, Select, With};
+use sqlite3_parser::ast::{
+    CompoundOperator, Distinctness, Expr, OneSelect, ResultColumn, Select, SortedColumn,
+};
 
-use super::from::{Columns, Common, Scope, alias, reference};
-use super::{Result, Rewriter, Term, Type, folded, listed, narrow, optional, refuse, verbatim};
-use crate::database::quoted;
+use super::expression::collate;
+use super::from::alias;
+use super::names::{Alias, Column, Rank, Scope, Stage, reference};
+use super::unify::unify;
+use super::{Result, Rewriter, Term, Type, clause, narrow, optional, refuse};
+use crate::syntax::folded;
+use crate::wire::Json;
 
-enum Form {
-    /// With the alias that it has.
-    Expression(String),
-    /// A column of `*`. The first has the text.
-    Star(Option<String>),
+/// SQLite's limit.
+const COLUMNS_MAX: usize = 2_000;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    Result,
+    /// With the index of the common that it defines.
+    Table(Option<usize>),
+    Operand,
+    Exists,
+}
+
+/// The terms of its columns are their labels.
+pub struct Query<'a> {
+    pub sql: String,
+    pub columns: Vec<Column<'a>>,
 }
 
 struct Output<'a> {
-    name: String,
-    /// The expression before it was rewritten.
-    written: String,
-    term: Term<'a>,
-    form: Form,
+    column: Column<'a>,
+    label: String,
+    written: Option<&'a Expr<'a>>,
+}
+
+impl<'a> Output<'a> {
+    fn term(&self) -> Term<'a> {
+        self.column.term.named(self.label.clone())
+    }
 }
 
 /// A simple `SELECT`, or a row of `VALUES`.
@@ -28,177 +49,260 @@ struct Arm<'a> {
     before: String,
     outputs: Vec<Output<'a>>,
     after: String,
+    is_row: bool,
 }
 
-pub struct Query<'a> {
-    arms: Vec<Arm<'a>>,
-}
-
-impl fmt::Display for Query<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = |output: &Output<'_>| match &output.form {
-            Form::Expression(alias) => Some(format!("{}{alias}", output.term.sql)),
-            Form::Star(text) => text.clone(),
+impl<'a> Arm<'a> {
+    fn sql(&self) -> String {
+        let text = |Output { column, label, .. }: &Output<'_>| {
+            if self.is_row { column.term.sql.clone() } else { format!("{} AS {label}", column.term.sql) }
         };
-        self.arms.iter().try_for_each(|arm| {
-            write!(
-                f,
-                "{} {}{}",
-                arm.before,
-                arm.outputs.iter().filter_map(text).collect::<Vec<_>>().join(", "),
-                arm.after
-            )
-        })
+        format!("{} {}{}", self.before, Vec::from_iter(self.outputs.iter().map(text)).join(", "), self.after)
+    }
+
+    fn columns(&self) -> Vec<Column<'a>> {
+        self.outputs.iter().map(|output| Column { term: output.term(), ..output.column.clone() }).collect()
     }
 }
 
-impl<'a> Query<'a> {
-    pub fn columns(&self) -> Columns<'a> {
-        self.arms[0].outputs.iter().map(|output| (output.name.clone(), output.term.clone())).collect()
-    }
-
-    /// Converts the terms that the arms have for each column.
-    fn convert(mut self, mut convert: impl FnMut(&mut [Term<'a>]) -> Type<'a>) -> Result<Self> {
-        for index in 0..self.arms[0].outputs.len() {
-            let mut terms: Vec<_> =
-                self.arms.iter().filter_map(|arm| Some(arm.outputs.get(index)?.term.clone())).collect();
-            let kind = convert(&mut terms);
-            for (arm, term) in self.arms.iter_mut().filter(|arm| index < arm.outputs.len()).zip(terms) {
-                let output = &mut arm.outputs[index];
-                match &mut output.form {
-                    _ if term.sql == output.term.sql => {}
-                    Form::Star(_) => {
-                        return refuse(format!(
-                            "{} needs a conversion here: name the columns instead of *",
-                            output.name
-                        ));
-                    }
-                    Form::Expression(_) if arm.before.ends_with('(') => {}
-                    Form::Expression(alias) => *alias = format!(" AS {}", quoted(&output.name)),
-                }
-                output.term = Term { kind, unpacked: None, constants: None, ..term };
-            }
-        }
-        Ok(self)
-    }
-
-    fn check(&self) -> Result<()> {
-        self.arms[0].outputs.iter().try_for_each(|output| output.term.usable().map(drop))
-    }
-
-    pub fn native(self) -> Result<Self> {
-        self.check()?;
-        self.convert(|terms| {
-            terms.iter_mut().for_each(|term| *term = term.native());
-            Type::Unknown
-        })
+/// Applies the collations around an expression to what `inner` finds for the rest.
+fn collated<'a>(
+    value: &'a Expr<'a>,
+    inner: &mut dyn FnMut(&'a Expr<'a>) -> Result<Term<'a>>,
+) -> Result<Term<'a>> {
+    match value {
+        Expr::Collate(value, name) => collate(&collated(value, inner)?, name),
+        Expr::Parenthesized(items) if items.len() == 1 => collated(&items[0], inner),
+        _ => inner(value),
     }
 }
 
-impl<'a> Rewriter<'a, '_> {
-    pub(super) fn select(&mut self, select: &Select<'_>) -> Result<Query<'a>> {
-        let (outer, is_nested) = (self.commons.len(), std::mem::replace(&mut self.has_begun, true));
-        let with = select.with.as_ref().map(|with| self.with(with)).transpose()?.unwrap_or_default();
-        let compounds =
-            select.body.compounds.iter().flatten().map(|next| (format!(" {}", next.operator), &next.select));
-        let parts: Vec<_> = [(with, &select.body.select)].into_iter().chain(compounds).collect();
-        let mut arms = Vec::<Arm<'a>>::new();
+impl<'a> Rewriter<'a> {
+    pub(super) fn select(&mut self, select: &'a Select<'a>, purpose: Purpose) -> Result<Query<'a>> {
+        let (outer, uses) = (self.visible.len(), self.uses);
+        select.with.iter().for_each(|with| self.declare(with));
         self.scopes.push(Scope::default());
-        for (before, part) in &parts {
+        let mut arms = self.nested(|this| this.arms("", &select.body.select, purpose))?;
+        if let Purpose::Table(Some(common)) = purpose {
+            self.commons[common].columns.get_or_insert_with(|| arms[0].columns());
+        }
+        let compounds = select.body.compounds.as_deref().unwrap_or_default();
+        for next in compounds {
             *self.scope() = Scope::default();
-            arms.extend(self.arms(before, part)?);
+            arms.extend(self.arms(&format!(" {}", next.operator), &next.select, purpose)?);
         }
-        let mut after = self.order(select.order_by, |this, value| {
-            if parts.len() == 1 {
-                this.grouping(value)
-            } else {
-                Ok(Term::new(position(&arms, value), Type::Unknown))
+        let mut sql = if let [arm] = &mut arms[..] {
+            if purpose == Purpose::Exists
+                && arm.outputs.iter().all(|output| output.written.is_none())
+                && arm.before.ends_with("SELECT")
+            {
+                // Nothing has to be loaded for its columns.
+                arm.outputs.iter_mut().for_each(|output| output.column.stored.clear());
             }
-        })?;
+            arm.sql()
+                + &self.order(select.order_by, &mut |this, value| {
+                    collated(value, &mut |value| this.sorted(&arm.outputs, value, purpose))
+                })?
+        } else {
+            let is_recursive =
+                matches!(purpose, Purpose::Table(Some(common)) if self.commons[common].is_recursive);
+            let are_compared = compounds.iter().any(|next| next.operator != CompoundOperator::UnionAll);
+            self.align(&mut arms)?;
+            self.combine(&mut arms, are_compared, is_recursive)?;
+            self.compound(&arms, select.order_by, is_recursive)?
+        };
+        arms[0]
+            .outputs
+            .iter()
+            .filter(|output| !output.column.is_hidden)
+            .for_each(|output| self.mark(&output.column));
+        *self.scope() = Scope::default();
+        for (keyword, count) in [
+            ("LIMIT", select.limit.map(|limit| &limit.expr)),
+            ("OFFSET", select.limit.and_then(|limit| limit.offset.as_ref())),
+        ] {
+            sql += &self.condition(keyword, count)?;
+        }
         self.scopes.pop();
-        after += &self.clause("LIMIT", select.limit.map(|limit| &limit.expr))?;
-        after += &self.clause("OFFSET", select.limit.and_then(|limit| limit.offset.as_ref()))?;
-        self.commons.truncate(outer);
-        let compares =
-            select.body.compounds.iter().flatten().any(|next| next.operator != CompoundOperator::UnionAll);
-        for index in (0..arms[0].outputs.len()).filter(|_| compares) {
-            let terms = arms.iter().filter_map(|arm| Some(&arm.outputs.get(index)?.term));
-            self.question_envelope_keys(&Vec::from_iter(terms));
-        }
-        let is_mixed = |index: &usize| {
-            let terms = arms.iter().filter_map(|arm| Some(&arm.outputs.get(*index)?.term));
-            (compares || is_nested && parts.len() > 1) && self.are_mixed(&Vec::from_iter(terms))
-        };
-        let mixed: Vec<_> = (0..arms[0].outputs.len()).filter(is_mixed).collect();
-        arms.last_mut().into_iter().for_each(|last| last.after += &after);
-        let mut query = if arms.len() == 1 {
-            Query { arms }
-        } else {
-            Query { arms }.convert(|terms| self.unify_arms(terms, compares))?
-        };
-        for index in mixed {
-            let term = &mut query.arms[0].outputs[index].term;
-            term.mixed_column = Some(index + 1);
-            if compares || select.order_by.is_some() {
-                term.usable()?;
+        self.uses.aggregate = uses.aggregate;
+        Ok(Query { sql: self.definitions(outer) + &sql, columns: arms[0].columns() })
+    }
+
+    /// The result column with a number.
+    fn numbered(&self, outputs: &[Output<'a>], number: i64, purpose: Purpose) -> Result<Term<'a>> {
+        let mut shown =
+            outputs.iter().filter(|output| purpose == Purpose::Result || !output.column.is_hidden);
+        let output = usize::try_from(number - 1).ok().and_then(|index| shown.nth(index));
+        self.typed(
+            output.map_or_else(
+                || refuse(format!("the result has no column {number}")),
+                |output| Ok(output.term()),
+            ),
+        )
+    }
+
+    /// A term of `ORDER BY`, where a name alone means a result column first.
+    fn sorted(&mut self, outputs: &[Output<'a>], value: &'a Expr<'a>, purpose: Purpose) -> Result<Term<'a>> {
+        if let Some((None, name)) = reference(value) {
+            let aliases = &self.scope().aliases;
+            let named = outputs
+                .iter()
+                .filter(|output| !output.column.is_hidden && output.column.name.eq_ignore_ascii_case(&name));
+            let is_alias = |output: &Output<'_>| aliases.iter().any(|alias| alias.label == output.label);
+            let named = named.filter(|output| is_alias(output) || output.column.name == name);
+            if let Some(output) = named.min_by_key(|output| !is_alias(output)) {
+                return Ok(output.term());
             }
         }
-        Ok(query)
+        self.grouped(outputs, value, purpose)
     }
 
-    /// A subquery whose rows are values.
-    pub(super) fn operand(&mut self, select: &Select<'_>) -> Result<Query<'a>> {
-        let query = self.select(select)?;
-        query.check()?;
-        Ok(query)
+    /// A term of `GROUP BY`.
+    fn grouped(&mut self, outputs: &[Output<'a>], value: &'a Expr<'a>, purpose: Purpose) -> Result<Term<'a>> {
+        if let Some(number) = narrow::integer(value) {
+            return self.numbered(outputs, number, purpose);
+        }
+        // SQLite would take the alias of a number for a position.
+        Ok(Some(self.term(value)?).filter(|term| term.literal.is_none()).unwrap_or_else(Term::null))
     }
 
-    fn with(&mut self, with: &With<'_>) -> Result<String> {
-        let first = self.commons.len();
-        self.commons.extend(with.ctes.iter().map(|common| Common {
-            name: folded(common.tbl_name.0),
-            columns: Vec::new(),
-            is_defined: false,
-            is_untyped: false,
-        }));
-        let sql = self.definitions(with, first)?;
-        // An early use has not known the names of the columns.
-        if self.commons[first..].iter().any(|common| common.is_untyped) {
-            self.definitions(with, first)
+    pub(super) fn order(
+        &mut self,
+        columns: Option<&'a [SortedColumn<'a>]>,
+        term: &mut dyn FnMut(&mut Self, &'a Expr<'a>) -> Result<Term<'a>>,
+    ) -> Result<String> {
+        let mut keys = Vec::new();
+        for SortedColumn { expr, order, nulls } in columns.unwrap_or_default() {
+            let term = term(self, expr)?;
+            self.note_sorted(&term);
+            for key in term.unmixed().into_iter().chain([term.ordered()]) {
+                keys.push(format!("{}{}{}", key.sql, optional(order.as_ref()), optional(nulls.as_ref())));
+            }
+        }
+        Ok(clause("ORDER BY", &keys))
+    }
+
+    /// Gives all arms the same hidden columns after their others. Unlike those, they are matched by name.
+    fn align(&mut self, arms: &mut [Arm<'a>]) -> Result<()> {
+        let hidden: Vec<Vec<_>> = arms
+            .iter_mut()
+            .map(|arm| arm.outputs.extract_if(.., |output| output.column.is_hidden).collect())
+            .collect();
+        if arms.iter().any(|arm| arm.outputs.len() != arms[0].outputs.len()) {
+            return refuse("the parts of a compound SELECT do not have the same number of result columns");
+        }
+        let mut names = BTreeSet::new();
+        let have_stars =
+            arms.iter().all(|arm| !arm.is_row && arm.outputs.iter().any(|output| output.written.is_none()));
+        for Output { column: first, .. } in
+            hidden.iter().flatten().filter(|output| have_stars && names.insert(&output.column.name))
+        {
+            for (arm, own) in arms.iter_mut().zip(&hidden) {
+                let named = own
+                    .iter()
+                    .map(|output| &output.column)
+                    .filter(|column| column.name.eq_ignore_ascii_case(&first.name));
+                let best = named.clone().min_by_key(|column| (column.rank, column.name != first.name));
+                let (term, rank) =
+                    best.map_or((Term::null(), Rank::Absent), |column| (column.term.clone(), column.rank));
+                let column = Column {
+                    term,
+                    rank,
+                    stored: named.flat_map(|column| column.stored.clone()).collect(),
+                    ..first.clone()
+                };
+                arm.outputs.push(Output { column, label: self.label("result"), written: None });
+            }
+        }
+        Ok(())
+    }
+
+    /// Converts the terms that the arms have for each column. The first arm then describes the result.
+    fn combine(&mut self, arms: &mut [Arm<'a>], are_compared: bool, is_recursive: bool) -> Result<()> {
+        for index in 0..arms[0].outputs.len() {
+            let columns = || arms.iter().map(|arm| &arm.outputs[index].column);
+            // A decimal could get more digits with each step.
+            let mut terms: Vec<_> = columns()
+                .map(|Column { term, .. }| if is_recursive { term.native() } else { term.clone() })
+                .collect();
+            let stored = BTreeSet::from_iter(columns().flat_map(|column| column.stored.clone()));
+            let rank = columns().map(|column| column.rank).min().unwrap_or_default();
+            let embedded = terms.iter().any(|term| term.embedded.is_some()).then_some(Json::Structures);
+            for other in terms[1..].iter().filter(|_| are_compared) {
+                self.question_envelopes(&terms[0], other);
+            }
+            let common = Term { embedded, ..self.typed(unify(&mut terms, are_compared))? };
+            for (arm, term) in arms.iter_mut().zip(terms) {
+                let term = common.named(term.sql);
+                arm.outputs[index].column.term = if are_compared { term.identity() } else { term };
+            }
+            let first = &mut arms[0].outputs[index].column;
+            (first.stored, first.rank) = (Vec::from_iter(stored), rank);
+        }
+        Ok(())
+    }
+
+    fn compound(
+        &mut self,
+        arms: &[Arm<'a>],
+        order: Option<&'a [SortedColumn<'a>]>,
+        is_recursive: bool,
+    ) -> Result<String> {
+        let order = self.order(order, &mut |this, value| {
+            let mut term = collated(value, &mut |value| this.repeated(arms, value))?;
+            term.traits.is_mixed &= !is_recursive;
+            Ok(term)
+        })?;
+        let sql: String = arms.iter().map(Arm::sql).collect();
+        // A compound cannot be sorted by expressions. In a recursion, the order is that of the search.
+        Ok(if order.is_empty() || is_recursive {
+            sql + &order
         } else {
-            Ok(sql)
+            format!(" SELECT * FROM ({sql}){order}")
+        })
+    }
+
+    /// A term in the `ORDER BY` of a compound, which repeats a result column.
+    fn repeated(&mut self, arms: &[Arm<'a>], value: &Expr<'_>) -> Result<Term<'a>> {
+        if let Some(number) = narrow::integer(value) {
+            return self.numbered(&arms[0].outputs, number, Purpose::Result);
         }
+        let (sql, column) = (value.to_string(), reference(value));
+        let is_same = |written: &Expr<'_>| match (reference(written), &column) {
+            (Some((own, name)), Some((table, wanted))) => {
+                name.eq_ignore_ascii_case(wanted) && (own.is_none() || table.is_none() || own == *table)
+            }
+            _ => written.to_string().eq_ignore_ascii_case(&sql),
+        };
+        let find = |arm: &Arm<'_>| {
+            let is_named = |output: &Output<'_>| matches!(&column, Some((None, name)) if output.column.name.eq_ignore_ascii_case(name));
+            arm.outputs
+                .iter()
+                .position(is_named)
+                .or_else(|| arm.outputs.iter().position(|output| output.written.is_some_and(is_same)))
+        };
+        let Some(index) = arms.iter().find_map(find) else {
+            return refuse(format!("{sql} in ORDER BY is no result column of the compound SELECT"));
+        };
+        self.mark(&arms[0].outputs[index].column);
+        Ok(arms[0].outputs[index].term())
     }
 
-    fn definitions(&mut self, with: &With<'_>, first: usize) -> Result<String> {
-        let mut definitions = Vec::new();
-        for (index, declared) in (first..).zip(with.ctes) {
-            let query = self.select(declared.select)?;
-            let common = &mut self.commons[index];
-            let query = if common.is_untyped { query.native()? } else { query };
-            (common.columns, common.is_defined) = (query.columns(), true);
-            let names: Vec<_> =
-                declared.columns.unwrap_or_default().iter().map(|column| column.col_name.0).collect();
-            common.columns.iter_mut().zip(&names).for_each(|((name, _), declared)| *name = folded(declared));
-            let names = if names.is_empty() { String::new() } else { format!("({})", names.join(", ")) };
-            let hint = match declared.materialized {
-                Materialized::Any => "",
-                Materialized::Yes => "MATERIALIZED",
-                Materialized::No => "NOT MATERIALIZED",
-            };
-            definitions.push(format!("{}{names} AS {hint} ({query})", declared.tbl_name));
-        }
-        Ok(format!("WITH {}", definitions.join(", ")))
+    fn row(&mut self, before: String, values: &'a [Expr<'a>]) -> Result<Arm<'a>> {
+        let output = |(term, number)| {
+            let label = format!("column{number}");
+            Output { column: Column::new(&label, term), label, written: None }
+        };
+        Ok(Arm {
+            before,
+            outputs: self.terms(values)?.into_iter().zip(1..).map(output).collect(),
+            after: ")".to_owned(),
+            is_row: true,
+        })
     }
 
-    /// A term of `GROUP BY` or `ORDER BY`. SQLite has its own rules for a name or a number alone.
-    fn grouping(&mut self, value: &Expr<'_>) -> Result<Term<'a>> {
-        let term = self.term(value)?;
-        Ok(if reference(bare(value)).is_some() { term.named(value.to_string()) } else { term })
-    }
-
-    fn arms(&mut self, before: &str, part: &OneSelect<'_>) -> Result<Vec<Arm<'a>>> {
-        let (distinctness, columns, from, condition, groups, having, windows) = match part {
+    fn arms(&mut self, before: &str, part: &'a OneSelect<'a>, purpose: Purpose) -> Result<Vec<Arm<'a>>> {
+        let (distinctness, columns, from, condition, groups, having) = match part {
             OneSelect::Select {
                 distinctness,
                 columns,
@@ -207,55 +311,47 @@ impl<'a> Rewriter<'a, '_> {
                 group_by,
                 having,
                 window_clause,
-            } => (distinctness, columns, from, *where_clause, *group_by, *having, *window_clause),
+            } => {
+                self.scope().windows = window_clause.unwrap_or_default();
+                (distinctness, columns, from, *where_clause, group_by.unwrap_or_default(), *having)
+            }
             OneSelect::Values(rows) => {
-                let output = |(term, number)| Output {
-                    name: format!("column{number}"),
-                    written: String::new(),
-                    term,
-                    form: Form::Expression(String::new()),
-                };
-                return rows
-                    .iter()
-                    .enumerate()
-                    .map(|(index, row)| {
-                        let before = if index == 0 { format!("{before} VALUES (") } else { ", (".to_owned() };
-                        Ok(Arm {
-                            before,
-                            outputs: self.terms(row)?.into_iter().zip(1..).map(output).collect(),
-                            after: ")".to_owned(),
-                        })
-                    })
-                    .collect();
+                let leads =
+                    [format!("{before} VALUES (")].into_iter().chain(std::iter::repeat(", (".to_owned()));
+                return leads.zip(rows).map(|(before, row)| self.row(before, row)).collect();
             }
         };
         let tables = from.as_ref().map(|from| self.tables(from)).transpose()?;
-        let windows = windows
-            .unwrap_or_default()
+        let mut outputs = self.outputs(columns, purpose)?;
+        for Output { column, .. } in
+            outputs.iter_mut().filter(|_| *distinctness == Some(Distinctness::Distinct))
+        {
+            column.term = column.term.identity();
+        }
+        let mut after = clause("FROM", tables.map(|pieces| self.pieces(pieces)).transpose()?.as_slice());
+        after += &self.condition("WHERE", condition)?;
+        self.scope().stage = Stage::Grouping;
+        let group =
+            |value| Ok(collated(value, &mut |value| self.grouped(&outputs, value, purpose))?.identity().sql);
+        after += &clause("GROUP BY", &groups.iter().map(group).collect::<Result<Vec<_>>>()?);
+        let written = |value: &'a Expr<'a>| match narrow::integer(value) {
+            Some(number) => outputs.get(usize::try_from(number - 1).ok()?)?.written,
+            None => Some(value),
+        };
+        let scope = self.scope();
+        scope.grouped = groups
             .iter()
-            .map(|named| Ok(format!("{} AS {}", named.name, self.window(&named.window)?)));
-        let windows: Vec<_> = windows.collect::<Result<_>>()?;
-        let outputs = self.outputs(columns)?;
-        let mut after = String::from(if tables.is_some() { " FROM" } else { "" });
-        for (sql, condition) in tables.unwrap_or_default() {
-            after += &(sql + &self.clause("ON", condition)?);
-        }
-        after += &self.clause("WHERE", condition)?;
-        if let Some(groups) = groups {
-            after += &format!(
-                " GROUP BY {}",
-                listed(&groups.iter().map(|value| self.grouping(value)).collect::<Result<Vec<_>>>()?)
-            );
-        }
-        after += &self.clause("HAVING", having)?;
-        if !windows.is_empty() {
-            after += &format!(" WINDOW {}", windows.join(", "));
-        }
+            .filter_map(written)
+            .filter_map(reference)
+            .map(|(_, name)| name.to_ascii_lowercase())
+            .collect();
+        scope.stage = Stage::Groups;
+        after += &self.condition("HAVING", having)?;
         let relations = self.scopes.last().map_or(&[][..], |scope| &scope.relations);
         for relation in relations {
             if let Some((read, condition)) = relation.read.zip(condition) {
                 let is_unique = relations.iter().filter(|other| other.name == relation.name).count() == 1;
-                self.done.reads[read].1 = narrow::areas(condition, &|table| {
+                self.found.reads[read].1 = narrow::areas(condition, &|table| {
                     table.map_or(relations.len() == 1, |table| is_unique && table == relation.name)
                 });
             }
@@ -264,96 +360,98 @@ impl<'a> Rewriter<'a, '_> {
             before: format!("{before} SELECT{}", optional(distinctness.as_ref())),
             outputs,
             after,
+            is_row: false,
         }])
     }
 
-    fn outputs(&mut self, columns: &[ResultColumn<'_>]) -> Result<Vec<Output<'a>>> {
+    fn outputs(&mut self, columns: &'a [ResultColumn<'a>], purpose: Purpose) -> Result<Vec<Output<'a>>> {
         let (mut outputs, mut aliases) = (Vec::new(), Vec::new());
         for column in columns {
-            let table = match column {
-                ResultColumn::Star => None,
-                ResultColumn::TableStar(table) => Some(folded(table.0)),
-                ResultColumn::Expr(value, given) => {
-                    let (term, alias) = (self.term(value)?, alias(given.as_ref()));
-                    aliases.extend(alias.clone().map(|alias| (alias, term.clone())));
-                    let written = value.to_string().to_ascii_lowercase();
-                    let own = alias.or_else(|| Some(reference(bare(value))?.1));
-                    // An outer query can quote an expression as a name, as in "count(*)".
-                    let name = own.clone().unwrap_or_else(|| written.replace(' ', ""));
-                    let alias = if own.is_none() && name.ends_with(')') {
-                        format!(" AS {}", quoted(&name))
-                    } else {
-                        optional(given.as_ref())
-                    };
-                    outputs.push(Output { name, written, term, form: Form::Expression(alias) });
+            let (written, given) = match column {
+                ResultColumn::Expr(written, given) => (written, alias(given.as_ref())),
+                ResultColumn::Star => {
+                    outputs.extend(self.star(None, purpose)?);
+                    continue;
+                }
+                ResultColumn::TableStar(table) => {
+                    outputs.extend(self.star(Some(folded(table.0)), purpose)?);
                     continue;
                 }
             };
-            let mut text = Some(verbatim(column));
-            for relation in self
-                .scope()
-                .relations
-                .iter()
-                .filter(|relation| table.as_ref().is_none_or(|table| *table == relation.name))
-            {
-                for (name, term) in relation
-                    .columns
-                    .iter()
-                    .filter(|(name, _)| table.is_some() || !relation.merged.contains(name))
-                {
-                    if table.is_none() && relation.is_reordered && term.kind.is_packed() {
-                        return refuse(format!(
-                            "{name} is in a join in parentheses: name the columns instead of *"
-                        ));
-                    }
-                    outputs.push(Output {
-                        name: name.clone(),
-                        written: String::new(),
-                        term: term.usable()?.named(quoted(name)),
-                        form: Form::Star(text.take()),
-                    });
-                }
+            let outer = std::mem::take(&mut self.uses);
+            let (name, term) = self.output(written, purpose)?;
+            if term.kind == Type::Months {
+                return refuse("an interval of months or years can only be added to a date");
             }
-            // The columns of an early use are not known yet.
-            outputs.extend(text.map(|text| Output {
-                name: String::new(),
-                written: String::new(),
-                term: Term::default(),
-                form: Form::Star(Some(text)),
+            let (label, uses) = (self.label("result"), std::mem::replace(&mut self.uses, outer));
+            aliases.extend(given.as_ref().map(|name| Alias {
+                name: name.to_ascii_lowercase(),
+                label: label.clone(),
+                written,
+                term: term.clone(),
+                uses,
             }));
+            outputs.push(Output {
+                column: Column::new(&given.unwrap_or(name), term),
+                label,
+                written: Some(written),
+            });
         }
         self.scope().aliases = aliases;
         Ok(outputs)
     }
-}
 
-/// Without parentheses and collations.
-fn bare<'e>(value: &'e Expr<'e>) -> &'e Expr<'e> {
-    if let Expr::Collate(inner, _) = value {
-        return bare(inner);
+    /// A result column with the name that it has without an alias.
+    fn output(&mut self, written: &'a Expr<'a>, purpose: Purpose) -> Result<(String, Term<'a>)> {
+        if let Some((table, name)) = reference(written) {
+            let column = self.column(table.as_ref(), &name)?;
+            return Ok((
+                if purpose == Purpose::Result && self.topics.is_some() { column.name } else { name },
+                column.term,
+            ));
+        }
+        if let (Expr::Collate(inner, collation), Purpose::Table(_)) = (written, purpose) {
+            let (name, term) = self.nested(|this| this.output(inner, purpose))?;
+            return Ok((name, collate(&term, collation)?));
+        }
+        let (term, text) = (self.term(written)?, written.to_string());
+        Ok((self.statement.spellings.get(&text).cloned().unwrap_or(text), term))
     }
-    if let Expr::Parenthesized(items) = value
-        && let [only] = &items[..]
-    {
-        bare(only)
-    } else {
-        value
-    }
-}
 
-/// A term in the `ORDER BY` of a compound `SELECT`. It repeats a result column, which has been rewritten.
-fn position(arms: &[Arm<'_>], value: &Expr<'_>) -> String {
-    if let Expr::Collate(inner, name) = value {
-        return format!("{} COLLATE {name}", position(arms, inner));
+    fn star(&mut self, table: Option<String>, purpose: Purpose) -> Result<Vec<Output<'a>>> {
+        let is_kept = |column: &Column<'_>| match purpose {
+            Purpose::Table(_) => true,
+            Purpose::Result => {
+                self.topics.is_none()
+                    || column.rank <= Rank::Field && self.shown.contains(&column.name.to_ascii_lowercase())
+            }
+            Purpose::Operand | Purpose::Exists => false,
+        };
+        let relations = self.scopes.last().into_iter().flat_map(|scope| &scope.relations);
+        let all = relations
+            .filter(|relation| table.as_ref().is_none_or(|table| *table == relation.name))
+            .flat_map(|relation| &relation.columns);
+        let columns: Vec<_> = all
+            .filter(|column| (!column.is_hidden || is_kept(column)) && (table.is_some() || !column.is_merged))
+            .map(|column| {
+                if table.is_some() {
+                    Column { is_merged: false, joined: None, ..column.clone() }
+                } else {
+                    column.unqualified()
+                }
+            })
+            .collect();
+        if columns.is_empty() {
+            return refuse(
+                table.map_or("no tables specified".to_owned(), |table| format!("no such table: {table}")),
+            );
+        }
+        if columns.iter().filter(|column| !column.is_hidden).count() > COLUMNS_MAX {
+            return refuse(format!("* has more than {COLUMNS_MAX} columns: name those that are needed"));
+        }
+        Ok(columns
+            .into_iter()
+            .map(|column| Output { column, label: self.label("result"), written: None })
+            .collect())
     }
-    let (sql, name) =
-        (value.to_string(), reference(value).filter(|(table, _)| table.is_none()).map(|(_, name)| name));
-    let find = |arm: &Arm<'_>| {
-        let by_name = arm.outputs.iter().position(|output| Some(&output.name) == name.as_ref());
-        by_name.or_else(|| arm.outputs.iter().position(|output| output.written.eq_ignore_ascii_case(&sql)))
-    };
-    arms.iter()
-        .find_map(find)
-        .filter(|_| narrow::integer(value).is_none())
-        .map_or(sql, |index| (index + 1).to_string())
 }

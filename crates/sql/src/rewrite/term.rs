@@ -1,262 +1,335 @@
 //! A rewritten expression with its type, and its conversions.
 
-use std::collections::BTreeSet;
-
-use super::{Result, refuse};
-use klamm_schema::value::Shape;
+use super::Shown;
+use super::document::Document;
+use crate::database::string;
+use crate::functions::number::parse_number;
+use crate::functions::time;
+use crate::seen::{FRACTION, FRACTION_TEXT, TEXT};
+use crate::wire::Json;
 use klamm_schema::value::time::{Kind, Temporal};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Type<'a> {
-    /// Any native value, such as a field without a schema.
+pub enum Type {
     #[default]
-    Unknown,
     Null,
+    Integer,
+    /// SQLite may hold a whole one as an integer.
+    Real,
+    /// An integer or a real; only each value can tell.
     Number,
-    Text,
-    Blob,
-    /// Packed, with the decimal places to show at least.
+    /// [Packed](crate::functions::exact), with the decimal places to show at least.
     Decimal(u8),
-    /// Packed. One that `has_ticks` is also the number that is stored, as released versions gave it for a JSON path.
-    Time {
-        time: Temporal,
-        has_ticks: bool,
-    },
-    /// A result of `date` or `datetime`.
-    DateText,
-    /// A result of `time`.
-    TimeText,
+    Text,
+    /// Texts that are all numbers.
+    Numeral,
+    Blob,
+    /// As [text](crate::functions::time).
+    Time(Temporal),
     /// A number of ticks since 1970.
     Epoch(Temporal),
-    Json(&'a Shape),
-    /// Text, which may be JSON.
-    Key(&'a Shape),
+    /// An interval, as its number of months.
+    Months,
+    Json,
+    /// Only each value can tell, as at a computed path.
+    Any,
 }
 
-impl<'a> Type<'a> {
+pub const TIMESTAMP: Temporal = Kind::Utc.with_digits(0);
+pub const DURATION: Temporal = Kind::Duration.with_digits(0);
+pub const CLOCK: Temporal = Kind::TimeOfDay.with_digits(0);
+
+impl Type {
     pub const MILLISECONDS: Self = Self::Epoch(Kind::Utc.with_digits(3));
-    pub const SECONDS: Self = Self::Epoch(Kind::Utc.with_digits(0));
-
-    pub fn is_packed(self) -> bool {
-        matches!(self, Self::Decimal(_) | Self::Time { .. })
-    }
-
-    pub fn shape(self) -> Option<&'a Shape> {
-        if let Self::Json(shape) | Self::Key(shape) = self { Some(shape) } else { None }
-    }
 
     pub fn scale(self) -> Option<u8> {
         if let Self::Decimal(scale) = self { Some(scale) } else { None }
     }
 
     pub fn time(self) -> Option<Temporal> {
-        if let Self::Time { time, .. } = self { Some(time) } else { None }
+        if let Self::Time(time) = self { Some(time) } else { None }
     }
 
-    /// True for a record, a union of several types, an array or a map.
-    pub fn is_structure(self) -> bool {
-        matches!(self, Self::Json(shape) if matches!(shape.non_null(), Shape::Record(_) | Shape::Array(_) | Shape::Map(_)))
+    pub fn epoch(self) -> Option<Temporal> {
+        if let Self::Epoch(unit) = self { Some(unit) } else { None }
+    }
+
+    pub fn is_number(self) -> bool {
+        matches!(self, Self::Integer | Self::Real | Self::Number | Self::Decimal(_) | Self::Epoch(_))
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Null => "null",
+            Self::Integer | Self::Epoch(_) => "integer",
+            Self::Real => "real",
+            Self::Number => "number",
+            Self::Decimal(_) => "decimal",
+            Self::Text => "text",
+            Self::Numeral => "numeric text",
+            Self::Blob => "blob",
+            Self::Time(time) => match time.kind {
+                Kind::Date => "date",
+                Kind::TimeOfDay => "time",
+                Kind::Local | Kind::Utc => "timestamp",
+                Kind::Duration => "duration",
+            },
+            Self::Months => "interval of months",
+            Self::Json => "json",
+            Self::Any => "any",
+        }
     }
 }
 
-/// An expression on the columns of one topic's table.
+/// An expression on the columns of one table.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Origin {
-    pub topic: usize,
-    pub schema: &'static str,
+    pub table: String,
     pub sql: String,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Traits {
+    /// The type comes from the values, and not from a schema.
+    pub is_inferred: bool,
+    /// Some values are of another type.
+    pub is_mixed: bool,
+    /// A time that is shown as it was written, or a text that may be a time.
+    pub is_loose: bool,
+    /// A time that is also the number that is stored, as in the JSON of Confluent's tools.
+    pub has_ticks: bool,
+    /// The statement gives it a collation.
+    pub is_collated: bool,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct Term<'a> {
+    /// Needs no parentheses as an operand.
     pub sql: String,
-    pub kind: Type<'a>,
-    /// The text of a string or a number in the statement.
+    pub kind: Type,
+    pub traits: Traits,
+    /// The text of a constant.
     pub literal: Option<String>,
     pub origin: Option<Origin>,
-    /// The labels of the Avro union that it was taken from.
-    pub labels: &'a [String],
-    /// All values of an enum.
-    pub constants: Option<&'a BTreeSet<String>>,
-    /// The text that a time was packed from, which may have another zone.
-    pub unpacked: Option<Box<Self>>,
-    /// The same arithmetic on decimals, in case that the result meets one.
+    /// Its place in the records.
+    pub document: Document<'a>,
+    /// Set if the result has it as JSON.
+    pub embedded: Option<Json>,
+    /// The same arithmetic on decimals, in case that the result meets one; or the bytes of a binary integer.
     pub exact: Option<Box<Self>>,
-    /// The position of a compound `SELECT`'s column that has numbers, and times or texts that look like numbers.
-    pub mixed_column: Option<usize>,
 }
 
-impl<'a> Term<'a> {
-    pub fn new(sql: String, kind: Type<'a>) -> Self {
+impl Term<'_> {
+    pub fn new(sql: String, kind: Type) -> Self {
         Self { sql, kind, ..Self::default() }
     }
 
-    /// Refuses a mixed column, which an outer query could group or join.
-    pub fn usable(&self) -> Result<&Self> {
-        let Some(position) = self.mixed_column else { return Ok(self) };
-        refuse(format!(
-            "column {position} is a number in one SELECT and a text or a time in another, and those are never equal: convert one \
-             with CAST, or a time with unixepoch"
-        ))
+    pub fn null() -> Self {
+        Self::new("NULL".to_owned(), Type::Null)
+    }
+
+    pub fn string(text: String, kind: Type) -> Self {
+        Self { sql: string(&text), literal: Some(text), kind, ..Self::default() }
+    }
+
+    /// The content of a string in the statement.
+    pub fn quoted(&self) -> Option<&str> {
+        self.literal.as_deref().filter(|_| self.kind == Type::Text)
     }
 
     /// The same value, as a column or a subquery.
     pub fn named(&self, sql: String) -> Self {
-        Self {
-            origin: self.origin.clone(),
-            labels: self.labels,
-            constants: self.constants,
-            ..Self::new(sql, self.kind)
-        }
+        Self { sql, literal: None, exact: None, ..self.clone() }
     }
 
-    pub fn wrap(&self, before: &str, after: &str, kind: Type<'a>) -> Self {
+    pub fn wrap(&self, before: &str, after: &str, kind: Type) -> Self {
         let origin = self
             .origin
-            .as_ref()
-            .map(|origin| Origin { sql: format!("{before}{}{after}", origin.sql), ..*origin });
+            .clone()
+            .map(|Origin { table, sql }| Origin { table, sql: format!("{before}{sql}{after}") });
         Self { origin, ..Self::new(format!("{before}{}{after}", self.sql), kind) }
     }
 
-    /// The value at a path in this JSON, which has that shape there.
-    pub fn extract(&self, path: &str, shape: &'a Shape, has_ticks: bool) -> Self {
-        let value = |kind| self.wrap("", &format!(" ->> {path}"), kind);
-        let time = |time: Temporal, tick: i128, has_ticks| {
-            let text = value(Type::Text);
-            let packed = text.wrap(
-                "klamm_try_time(",
-                &format!(", {}, {tick})", time.kind as u8),
-                Type::Time { time, has_ticks },
-            );
-            Self { unpacked: (tick == 0).then(|| text.into()), ..packed }
-        };
-        match shape {
-            Shape::Nullable(labels, inner) if !Type::Json(shape).is_structure() => {
-                Self { labels, ..self.extract(path, inner, has_ticks) }
-            }
-            Shape::Any => value(Type::Unknown),
-            Shape::Boolean | Shape::Integer => value(Type::Number),
-            // JSON has infinity only as a string.
-            Shape::Float => value(Type::Unknown).wrap("klamm_try_number(", ")", Type::Number),
-            Shape::Text { constants, .. } => {
-                Self { constants: Some(constants).filter(|all| !all.is_empty()), ..value(Type::Text) }
-            }
-            Shape::Decimal(scale) => self.wrap(
-                "klamm_decimal(",
-                &format!(" -> {path})"),
-                Type::Decimal(scale.and_then(|scale| scale.try_into().ok()).unwrap_or(0)),
-            ),
-            Shape::Ticks(stored) => time(*stored, stored.tick(), has_ticks),
-            Shape::Time(stored) => time(*stored, 0, false),
-            Shape::Nullable(..) | Shape::Array(_) | Shape::Map(_) | Shape::Record(_) => {
-                value(Type::Json(shape))
-            }
+    /// Like [`Self::wrap`], for what is still the same value.
+    pub fn map(&self, before: &str, after: &str) -> Self {
+        let Self { sql, origin, .. } = self.wrap(before, after, self.kind);
+        Self { origin, ..self.named(sql) }
+    }
+
+    pub fn loose(mut self, is_loose: bool) -> Self {
+        self.traits.is_loose = is_loose;
+        self
+    }
+
+    pub fn shown(&self) -> Shown {
+        match (self.kind.scale(), self.kind.time()) {
+            (Some(scale), _) => Shown::Decimal(scale),
+            (_, Some(time)) if !self.traits.is_loose => Shown::Time(time),
+            _ => Shown::Plain(self.embedded),
         }
     }
 
-    /// A value that SQLite understands: a decimal as a double, and a time as its text.
+    /// JSON as the SQL value that it holds. Objects and arrays stay JSON.
+    pub fn scalar(&self) -> Self {
+        let value = (self.kind == Type::Json).then(|| self.document.extract(self, "'$'"));
+        value.filter(|value| value.kind != Type::Json).unwrap_or_else(|| self.clone())
+    }
+
+    /// A value that SQLite understands: a decimal as a double.
     pub fn native(&self) -> Self {
-        match (self.kind.time(), &self.unpacked) {
-            (Some(_), Some(text)) => Self::clone(text),
-            (Some(time), None) => {
-                self.wrap("klamm_iso(", &format!(", {}, {})", time.kind as u8, time.digits), Type::Text)
-            }
-            (None, _) if self.kind.is_packed() => self.wrap("klamm_real(", ")", Type::Number),
-            (None, _) => self.clone(),
-        }
+        self.kind.scale().map_or_else(|| self.clone(), |_| self.wrap("klamm_real(", ")", Type::Real))
     }
 
     /// For an operation on text, in which a decimal has all its digits.
     pub fn text(&self) -> Self {
         self.kind.scale().map_or_else(
-            || self.native(),
+            || self.clone(),
             |scale| self.wrap("klamm_digits(", &format!(", {scale})"), Type::Text),
         )
     }
 
-    pub fn ticks(&self, time: Temporal) -> Self {
-        self.wrap("klamm_ticks(", &format!(", {})", time.tick()), Type::Epoch(time))
+    pub fn bytes(&self) -> Self {
+        self.exact
+            .as_deref()
+            .filter(|bytes| bytes.kind == Type::Blob)
+            .cloned()
+            .unwrap_or_else(|| self.native())
     }
 
-    /// The number behind a time at a JSON path; any other value as it is.
-    pub fn stored(self) -> Self {
-        if let Type::Time { time, has_ticks: true } = self.kind { self.ticks(time) } else { self }
-    }
-
-    /// For arithmetic, in which SQLite would take the year of a date, and 0 for an object. A decimal stays packed.
-    pub fn numeric(&self) -> Result<Self> {
-        if let Type::Time { time, has_ticks: true } = self.kind {
-            return Ok(self.ticks(time));
+    pub fn may_be_number(&self) -> bool {
+        match self.scalar().kind {
+            Type::Time(_) => self.scalar().traits.has_ticks,
+            Type::Months | Type::Json => false,
+            _ => self.quoted().is_none_or(|text| parse_number(text).is_some()),
         }
-        if matches!(self.kind, Type::Time { .. } | Type::DateText | Type::TimeText) {
-            return refuse(
-                "a date or time is not a number: compare it with a text such as '2026-01-31', or use unixepoch(…), julianday(…) or date(…, '+1 day')",
-            );
-        }
-        self.scalar().cloned()
     }
 
-    /// The number in a field without a schema, or `otherwise` for a word such as `n/a`, which gets a warning.
-    pub fn number_or(&self, otherwise: &str) -> Self {
-        let topic = self.origin.as_ref().map_or(0, |origin| origin.topic);
-        self.wrap("klamm_number(", &format!(", {otherwise}, {topic})"), Type::Number)
-    }
-
-    pub fn scalar(&self) -> Result<&Self> {
-        let (Type::Json(shape), true) = (self.kind, self.kind.is_structure()) else { return Ok(self) };
-        let member = shape.fields().first().map_or("…", |field| &field.name);
-        refuse(format!("{0} is an object or an array: select a member, as in {0}->>'{member}'", self.sql))
+    /// A decimal stays packed. With `drops_unit`, `12 EUR` is 12 and gets a warning instead of an error.
+    pub fn number(&self, drops_unit: bool) -> Self {
+        let value = self.scalar().stored();
+        let (traits, kinds) = (value.traits, value.document.kinds());
+        let kind = match value.kind {
+            kind if kind == Type::Null || kind.is_number() && !traits.is_mixed => return value,
+            kind if kind.is_number() => kind,
+            _ if kinds & (FRACTION | FRACTION_TEXT) != 0 => Type::Real,
+            Type::Numeral => Type::Integer,
+            Type::Text if kinds != 0 && kinds & TEXT == 0 => Type::Integer,
+            _ => Type::Number,
+        };
+        let skips_words = traits.is_inferred || traits.is_mixed || value.kind == Type::Any;
+        let number = value.wrap(
+            "klamm_number(",
+            &format!(", {}, {})", u8::from(skips_words), u8::from(drops_unit)),
+            kind,
+        );
+        Self { traits: Traits { is_inferred: traits.is_inferred, ..Traits::default() }, ..number }
     }
 
     pub fn decimal(&self) -> Self {
-        if self.kind.scale().is_some() {
-            return self.clone();
-        }
-        if let Some(exact) = &self.exact {
-            return Self::clone(exact);
+        if let Some(exact) =
+            [Some(self), self.exact.as_deref()].into_iter().flatten().find(|term| term.kind.scale().is_some())
+        {
+            return exact.clone();
         }
         // SQLite would round a long literal to a double.
-        let Some(exact) = self.literal.as_deref().and_then(klamm_schema::value::decimal::parse) else {
-            return self.wrap("klamm_decimal(", ")", Type::Decimal(0));
-        };
-        Self::new(
-            format!("klamm_decimal('{exact}')"),
-            Type::Decimal(exact.fractional_digit_count().try_into().unwrap_or(0)),
-        )
-    }
-
-    /// Fails for the text of a field that is no valid time, which would sort before all others.
-    pub fn checked(&self) -> Self {
-        self.kind.time().map_or_else(
-            || self.clone(),
-            |time| self.wrap("klamm_time(", &format!(", {}, 0)", time.kind as u8), self.kind),
-        )
-    }
-
-    /// A packed time. Numbers count in their own unit, or else in `unit`.
-    pub fn time(&self, kind: Kind, unit: Option<Temporal>) -> Self {
-        if self.kind.time().is_some() {
-            return self.checked();
+        if let Some(exact) = self.literal.as_deref().and_then(klamm_schema::value::decimal::parse) {
+            return Self::new(
+                format!("klamm_decimal('{exact}')"),
+                Type::Decimal(exact.fractional_digit_count().try_into().unwrap_or(0)),
+            );
         }
-        let unit = if let Type::Epoch(own) = self.kind { Some(own) } else { unit };
-        let arguments = format!(", {}, {})", kind as u8, unit.map_or(0, Temporal::tick));
-        self.native().wrap(
-            "klamm_time(",
-            &arguments,
-            Type::Time { time: kind.with_digits(0), has_ticks: false },
+        let value = self.scalar();
+        if value.kind.scale().is_some() {
+            value
+        } else if value.traits.is_mixed || value.traits.has_ticks {
+            value.number(false).wrap("klamm_decimal(", ")", Type::Decimal(0))
+        } else {
+            self.wrap("klamm_decimal(", ")", Type::Decimal(0))
+        }
+    }
+
+    /// Calls a function that takes a time and its type.
+    pub fn timed(&self, function: &str, time: Temporal, kind: Type) -> Self {
+        self.wrap(&format!("klamm_{function}("), &format!(", {}, {})", time.kind as u8, time.digits), kind)
+    }
+
+    /// The time after so many ticks of this length. A value that is no number stays as it is.
+    pub fn counted(&self, time: Temporal, tick: i128) -> Self {
+        self.wrap(
+            "klamm_counted(",
+            &format!(", {}, {}, {tick})", time.kind as u8, time.digits),
+            Type::Time(time),
         )
     }
-}
 
-/// True for a time that is comparable with this kind.
-pub fn is_time(term: &Term<'_>, kind: Kind) -> bool {
-    let own = if let Type::Epoch(time) | Type::Time { time, .. } = term.kind {
-        Some(time.kind)
-    } else if term.kind == Type::TimeText {
-        Some(Kind::TimeOfDay)
-    } else {
-        (term.kind == Type::DateText).then_some(Kind::Utc)
-    };
-    own.is_some_and(|own| (own == Kind::TimeOfDay) == (kind == Kind::TimeOfDay))
-        || term.literal.as_ref().is_some_and(|text| kind.parse(text).is_some())
+    /// A number of ticks as its time; any other value as it is.
+    pub fn time(&self) -> Self {
+        self.kind.epoch().map_or_else(|| self.scalar(), |unit| self.counted(unit, unit.tick()))
+    }
+
+    pub fn seconds(&self, time: Temporal) -> Self {
+        self.time().timed("seconds", time, Type::Decimal(0))
+    }
+
+    /// The number behind a time that has one; any other value as it is.
+    pub fn stored(self) -> Self {
+        match self.kind.time().filter(|_| self.traits.has_ticks) {
+            Some(DURATION) => self.seconds(DURATION).native(),
+            Some(time) => self.timed("ticks", time, Type::Epoch(time)),
+            None => self,
+        }
+    }
+
+    /// True for a time or a constant that is comparable with this kind of time.
+    pub fn is_time(&self, kind: Kind) -> bool {
+        let own = self.kind.epoch().or(self.scalar().kind.time());
+        own.is_some_and(|own| own.kind.is_comparable(kind))
+            || self.quoted().is_some_and(|text| time::parse(text, kind).is_some())
+    }
+
+    pub fn collated(&self, collation: &str) -> Self {
+        if self.traits.is_collated {
+            self.clone()
+        } else {
+            self.map("(", &format!(" COLLATE klamm_{collation})"))
+        }
+    }
+
+    /// Equal values of its type are equal for SQLite, in groups and sets.
+    pub fn identity(&self) -> Self {
+        match self.kind {
+            Type::Time(time) if !time.kind.is_instant() => self.collated("length"),
+            Type::Time(time) if time.kind != Kind::Date => self.collated("time"),
+            Type::Integer | Type::Real | Type::Any if self.traits.is_mixed => self.map("klamm_plain(", ")"),
+            _ => self.clone(),
+        }
+    }
+
+    /// SQLite orders it as its type does, apart from the other values of a mixed field.
+    pub fn ordered(&self) -> Self {
+        let value = self.scalar();
+        match value.kind {
+            Type::Numeral | Type::Any => value.identity().collated("numeral"),
+            Type::Time(Temporal::DATE) => value.collated("time"),
+            Type::Text if value.traits.is_loose => value.collated("time"),
+            Type::Text | Type::Null => self.clone(),
+            _ => value.identity(),
+        }
+    }
+
+    /// For a mixed field, [`Self::ordered`] with NULL for the values of other types.
+    pub fn unmixed(&self) -> Option<Self> {
+        let value = Some(self.scalar()).filter(|value| value.traits.is_mixed)?;
+        match value.kind {
+            Type::Time(time) => Some(value.timed("only_time", time, value.kind).ordered()),
+            Type::Numeral => Some(value.map("nullif(trim(", "), '')").ordered()),
+            Type::Integer | Type::Real => Some(value.map("klamm_only_number(", ")")),
+            _ => None,
+        }
+    }
+
+    /// SQLite would take any text for false.
+    pub fn condition(&self) -> Self {
+        if self.may_be_number() { self.number(true) } else { self.clone() }.native()
+    }
 }

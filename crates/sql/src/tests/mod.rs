@@ -1,5 +1,6 @@
 //! Queries on records in memory. `integration/tests/it/sql.rs` reads them from a broker.
 
+mod plain;
 mod types;
 
 use std::process::{Command, Stdio};
@@ -9,10 +10,9 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::sync::oneshot;
 
-use crate::columns::Contents;
-use crate::describe::Sample;
+use crate::contents::Contents;
 use crate::error::Error;
-use crate::load::Loader;
+use crate::load::{Loader, envelope};
 use crate::output::{Format, write};
 use crate::process::{ARGUMENTS, Worker};
 use crate::slots::CONCURRENT;
@@ -57,22 +57,16 @@ async fn compute(context: &Context, sql: &str, batches: &Batches, bounds: &Bound
         })
         .collect()
     };
-    let mut sampled = std::collections::HashMap::new();
-    let describe = async |topic: &str| {
-        let mut sample = Sample::new(None, topic);
-        for (_, record) in records(topic) {
-            sample.add(&record, usize::MAX).await?;
-        }
-        let (described, contents) = sample.finish().await?;
-        sampled.insert(topic.to_owned(), contents);
-        Ok(described)
-    };
-    let (mut worker, sources) = Worker::start(sql, context.limits, describe).await?;
+    let (mut worker, sources) = Worker::start(sql, context.limits).await?;
     let mut inputs = Vec::new();
     for source in &sources {
-        let unsampled = || Contents::new(None, &source.topic, Reading::AsWritten);
-        let mut loader =
-            Loader::new(&mut worker, source, sampled.remove(&source.topic).unwrap_or_else(unsampled));
+        let mut loader = Loader::new(&mut worker, source, None);
+        loader.resolve_as(
+            records(&source.topic)
+                .iter()
+                .map(|(_, record)| record)
+                .rfind(|record| envelope(record).is_some()),
+        );
         for (partition, record) in records(&source.topic) {
             loader.add(partition, &record).await?;
             if loader.has_enough().await? {
@@ -82,7 +76,7 @@ async fn compute(context: &Context, sql: &str, batches: &Batches, bounds: &Bound
         inputs.push(loader.finish().await?);
     }
     let mut collector = Collector::new(bounds.rows, bounds.result_bytes);
-    worker.result(&mut collector, &mut inputs).await?;
+    let inputs = worker.result(&mut collector, inputs).await?;
     Ok(collector.into_table(inputs))
 }
 
@@ -113,11 +107,30 @@ fn rows(table: &Table) -> Vec<String> {
     table.rows.iter().map(|row| row.iter().map(Cell::to_string).collect::<Vec<_>>().join("|")).collect()
 }
 
+/// Expects rows, which `; warning: ` and a part of one may follow, or `error: ` and a part of it.
+async fn difference(sql: &str, batches: Batches, expected: &str) -> Option<String> {
+    let (actual, is_right) = match run_within(sql, batches, Bounds::default()).await {
+        Err(error) => (
+            format!("error: {error}"),
+            expected.strip_prefix("error: ").is_some_and(|part| error.to_string().contains(part)),
+        ),
+        Ok(table) => {
+            let (rows, warnings) = (
+                rows(&table).join(" "),
+                String::from_iter(table.inputs.iter().flat_map(|input| input.warnings())),
+            );
+            let (wanted, part) = expected.split_once("; warning: ").unwrap_or((expected, ""));
+            (
+                format!("{rows}; warning: {warnings}"),
+                rows == wanted && warnings.contains(part) && warnings.is_empty() == part.is_empty(),
+            )
+        }
+    };
+    (!is_right).then(|| format!("{sql}\n    expected {expected}\n    actual   {actual}"))
+}
+
 async fn sources(sql: &str) -> Vec<plan::Source> {
-    Worker::start(sql, SHARED, async |_| Ok(Default::default()))
-        .await
-        .unwrap_or_else(|error| panic!("{sql}: {error}"))
-        .1
+    Worker::start(sql, SHARED).await.unwrap_or_else(|error| panic!("{sql}: {error}")).1
 }
 
 /// Each topic of a statement, with the columns to load.
@@ -165,25 +178,25 @@ async fn a_brief_outage_of_the_registry_loses_no_types() {
     mock.register("t-value", &json!({"schema": decimal.to_string()}));
     let batch = batch(&[(0, None, Some(&SchemaId::Id(1).prefix(&[2, 1])[..]))]);
     let record = batch.records().expect("records").next().expect("a record").expect("a valid record");
-    let mut contents = Contents::new(Some(mock.client(&[]).await), "t", Reading::AsWritten);
-    contents.decode(&record, Part::Value, usize::MAX).await.expect_err("an outage");
-    contents.decode(&record, Part::Value, usize::MAX).await.expect("a value");
-    assert_eq!(contents.shapes().value, Shape::Decimal(Some(2)));
+    let mut contents = Contents::new(Some(mock.client(&[]).await), "t", Part::Value, Reading::AsWritten);
+    contents.decode(&record, usize::MAX).await.expect_err("an outage");
+    contents.decode(&record, usize::MAX).await.expect("a value");
+    assert_eq!(contents.shapes().await.expect("shapes"), [Shape::Decimal(Some(2))]);
 }
 
 #[tokio::test]
 async fn topics_that_differ_in_case_are_not_confused() {
     assert_eq!(planned("select 1 from Orders").await, ["Orders()"]);
-    for sql in [
-        "select 1 from orders, Orders",
-        "select 1 from orders a, latest.Orders b",
-        "select 1 from latest.orders a, latest.ORDERS b",
-        "select 1 from orders a, main.Orders b",
-        "select 1 from orders where key in (select key from 'Orders')",
-        r#"select 1 from "order" a, "ORDER" b ORDER BY 1"#,
-        r#"select 1 from "a.b" x, [A.b] y"#,
-    ] {
-        assert!(error(sql).await.to_string().contains("are different topics"), "{sql}");
+    assert_eq!(
+        planned("select a.key from orders a, latest.Orders b").await,
+        ["orders(key)", "Orders+latest()"]
+    );
+}
+
+#[tokio::test]
+async fn the_tables_of_sqlite_are_topics_like_any_other() {
+    for table in ["sqlite_master", "pragma_database_list", "dbstat", "topic0"] {
+        assert_eq!(rows(&run(&format!("select count(*) from t, {table}"), values(&[b"1"])).await), ["0"]);
     }
 }
 
@@ -213,17 +226,17 @@ async fn errors_name_the_cause() {
     let long = format!("select '{}'", "x".repeat(70_000));
     let tables: Vec<_> = (0..65).map(|number| format!("select 1 from t{number}")).collect();
     for (sql, expected) in [
-        ("select load_extension('x')", "load_extension is not available"),
-        ("select * from sqlite_master", "is a table of SQLite"),
-        ("select count(*) from sqlite_schema", "is a table of SQLite"),
-        ("select * from pragma_database_list", "is a table of SQLite"),
+        ("select load_extension('x')", "no such function"),
+        ("select klamm_real(1)", "no such function"),
+        ("select * from pragma_table_info('t')", "no such table function"),
         ("select * from shop.orders", r#"needs double quotes: "shop.orders""#),
         ("select * from shop-orders", "needs double quotes"),
         (r#"select "vaule" from t"#, "no such column"),
         (r#"select 1 from "a b""#, "a b"),
         ("select ?", "parameters are not supported"),
         ("select 1\0, 2", "NUL"),
-        (&format!("select 1 from t /* {} */", "T ".repeat(257)), "more than 256 words"),
+        (&format!("select {}1", "(".repeat(201)), "more than 200 levels"),
+        (&format!("select {}1", "1+".repeat(30_000)), "more than 1000 levels"),
         (&long, "longer than 65536 bytes"),
         (&tables.join(" union "), "more than 64 topics"),
     ] {
@@ -464,9 +477,10 @@ async fn text_in_a_compound_select_stays_text() {
 
 #[test]
 fn a_worker_ends_with_its_input_while_it_plans() {
-    let doubled = |n| format!(", c{n} as (select * from c{0} union all select * from c{0})", n - 1);
-    let tables: String = (1..=12).map(doubled).collect();
-    let sql = format!("with c0 as (select 1 from t){tables} select * from c12 /* {} */", "T ".repeat(256));
+    // Each level doubles the passes.
+    let nest =
+        |inner, _| format!("with c as (select * from ({inner}) union all select * from c) select * from c");
+    let sql = (0..30).fold("select 1".to_owned(), nest);
     let mut command = Command::new(std::env::current_exe().expect("a path"));
     command.args(ARGUMENTS).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = command.spawn().expect("a worker");

@@ -3,12 +3,10 @@
 use rusqlite::Connection;
 use rusqlite::types::Value;
 
-use super::{Batches, batch, rows, run, run_within, sources, values};
-use crate::fields::Topic;
-use crate::rewrite::{narrow, rewrite};
+use super::{Batches, batch, difference, rows, run, sources, values};
+use crate::database;
+use crate::rewrite::{Plan, narrow};
 use crate::supervisor::SHARED;
-use crate::{Bounds, database};
-use klamm_schema::value::{Field, Shape};
 
 /// 2023-11-14T22:13:20Z
 const NOW_MS: i64 = 1_700_000_000_000;
@@ -47,6 +45,7 @@ fn topics() -> Batches {
 
 #[tokio::test]
 async fn values_keep_their_meaning() {
+    let mut wrong = Vec::new();
     for (sql, expected) in [
         (
             "select sum(amount), min(amount), sum(value->>'$.payload.amount') from t",
@@ -133,16 +132,28 @@ async fn values_keep_their_meaning() {
             "select time(at) = '00:00', time(at) < '24:00', time(at) < '09', time(at) from t where id = 2",
             "1|1|1|00:00:00",
         ),
-        ("select cast(time(timestamp) as integer) from t limit 1", "22"),
-        // Valid without fields, so the name still means the alias.
-        ("select length(value->>'s') as s, count(*) from j group by s", "1|2"),
+        ("select cast(time(timestamp) as integer) from t limit 1", "22; warning: leading digits"),
+        ("select * from ((select amount, id from t) join (select 1 id) using (id)) x", "0.10|1"),
+        ("select 1 from t join j using (id)", "1 1"),
+        ("select 1 from t join (select key as id from j) using (id)", "1 1"),
+        ("select id from t except select key from j", "3"),
+        (
+            "select cast(coalesce(at, 'none') as date) from t",
+            "2026-01-01 2026-01-01 NULL; warning: 'none' is not a time",
+        ),
+        ("select id from t union select id from j", "1 2 3"),
+        ("select n from j intersect values ('0.1')", "0.1"),
+        ("select count(distinct k) from (select key k from j union all select id from t)", "3"),
+        ("select max(key) from j union select id from t", "1 2 3"),
     ] {
-        assert_eq!(rows(&run(sql, topics()).await).join(" "), expected, "{sql}");
+        wrong.extend(difference(sql, topics(), expected).await);
     }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 #[tokio::test]
 async fn types_survive_unions_and_alternatives() {
+    let mut wrong = Vec::new();
     for (sql, expected) in [
         ("select sum(value->>'id'), min(value->>'$.amount') from t", "6|0.10"),
         (
@@ -207,12 +218,14 @@ async fn types_survive_unions_and_alternatives() {
         ("select s from j where at < '2026-01-01 08:00'", "a"),
         ("select count(*), sum(n) from (select key, 1 n from j union all select id, 2 from t)", "5|8"),
     ] {
-        assert_eq!(rows(&run(sql, topics()).await).join(" "), expected, "{sql}");
+        wrong.extend(difference(sql, topics(), expected).await);
     }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 #[tokio::test]
 async fn what_has_no_meaning_is_refused() {
+    let mut wrong = Vec::new();
     for (sql, expected) in [
         ("select 1 from t where timestamp > 'yesterday'", "write it as '2026-01-31T12:00:00Z'"),
         ("select 1 from t where day > 2026-01-01", "with the quotes"),
@@ -226,54 +239,31 @@ async fn what_has_no_meaning_is_refused() {
         ("select strftime(at, '%Y') from t", "format comes first"),
         ("select at - 1 from t", "not a number"),
         ("select sum(lower(s)) from j", "'a' is not a number"),
-        ("select sum(at) from j", "'2026-01-01T00:00:00Z' is not a number"),
-        ("select 1 from j where at > 5", "'2026-01-01T00:00:00Z' is not a number"),
-        ("select * from ((select amount, id from t) join (select 1 id) using (id)) x", "instead of *"),
+        ("select sum(at) from j", "sum does not take timestamp"),
+        ("select 1 from j where at > 5", "a timestamp is compared with 5"),
         ("select sum(value) from t", "select a member"),
         ("select date(timestamp / 1000) from t", "needs a unit"),
-        ("select 1 from t join j using (id)", "compare them with ON"),
-        ("select 1 from t join (select key as id from j) using (id)", "compare them with ON"),
-        ("select id from t except select key from j", "convert one with CAST"),
         ("select 1 from j where coalesce(value->>'none', n) > '2026-01-01'", "a number is compared with"),
         (
             "select 1 from j where case when s is null then null else n end > '2026-01-01'",
             "a number is compared with",
         ),
-        ("select cast(coalesce(at, 'none') as date) from t", "'none' is not a time"),
-        ("select coalesce(at, id) from t", "either a time or a number"),
+        ("select 1 from t where coalesce(at, id) > '2027-01-01'", "is not a number"),
         ("select at from t except select n from j", "convert one with CAST"),
         ("select at from t except select id from t", "convert one with CAST"),
         ("select at from t except select s || 1 from j", "'a1' is not a time"),
-        ("select 1 from t where coalesce(at, '2022-02-30') > at", "'2022-02-30' is not a time"),
+        ("select 1 from t where coalesce(at, '30.2.2022') > at", "'30.2.2022' is not a time"),
         ("select coalesce(at, 'none') from t where at > 'now'", "compared with 'now'"),
         ("select coalesce(at, 'none') from t where at = 'today'", "compared with 'today'"),
-        ("select id from t union select id from j", "convert one with CAST"),
-        ("select n from j intersect values ('0.1')", "convert one with CAST"),
-        (
-            "select count(distinct k) from (select key k from j union all select id from t)",
-            "convert one with CAST",
-        ),
-        ("select max(key) from j union select id from t", "convert one with CAST"),
+        ("select 1 from j where at > '2026-1-1 10:00'", "write it as"),
         ("select amuont from t", "The fields of t are id, zip, amount"),
         ("select 'a' regexp '('", "unclosed group"),
     ] {
-        let error = run_within(sql, topics(), Bounds::default()).await.expect_err(sql).to_string();
-        assert!(error.contains(expected), "{sql}: {error}");
+        wrong.extend(difference(sql, topics(), &format!("error: {expected}")).await);
     }
-    for rest in [
-        "* from m",
-        "1 from m join j using (key)",
-        "1 in m",
-        "(select key from j union all select id from t)",
-    ] {
-        let sql = format!("with m as (select key from j union all select id from t) select {rest}");
-        let error = run_within(&sql, topics(), Bounds::default()).await.expect_err(&sql).to_string();
-        assert!(error.contains("convert one with CAST"), "{sql}: {error}");
-    }
-    let table = run("select 1 from j where at > '2026-1-1 10:00'", topics()).await;
-    assert!(table.inputs[0].warnings()[0].contains("compared as text"));
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     let table = run("select 1 from t, j where t.at < j.s", topics()).await;
-    assert!(table.inputs.iter().flat_map(|input| input.warnings()).any(|text| text.contains("no times")));
+    assert!(table.inputs.iter().flat_map(|input| input.warnings()).any(|text| text.contains("not a time")));
     let table = run("select value->>'$.payload.amuont' from t", topics()).await;
     assert!(table.inputs[0].warnings()[0].contains("no field 'amuont'"));
 }
@@ -344,11 +334,13 @@ fn the_rest_of_the_dialect_is_written_as_it_was() {
         let sql = format!(
             "; with s as (select a c from r), r(a, b) as materialized (values (1, 'x'), (2, 'y'), (3, null)) {query} -- end"
         );
-        assert_eq!(
-            result(&database, &rewrite(&database, &sql, &[]).expect(query).sql),
-            result(&database, &sql),
-            "{query}"
-        );
+        let arena = sqlite3_parser::Bump::new();
+        let statement = crate::syntax::parse(&arena, &sql).expect(query);
+        let rewritten =
+            Plan::new(&database, &statement).and_then(|plan| plan.rewrite(&database, &[])).expect(query);
+        let names = Vec::from_iter(rewritten.columns.iter().flatten().map(|(name, _)| name.as_str()));
+        assert_eq!(names, Vec::from_iter(database.prepare(&sql).expect(query).column_names()));
+        assert_eq!(result(&database, &rewritten.sql), result(&database, &sql), "{query}");
     }
 }
 
@@ -364,7 +356,7 @@ async fn joins_on_fields_use_an_index() {
             )
             .await,
         );
-        assert!(plan.iter().any(|step| step.contains("SEARCH b")), "{condition}: {plan:?}");
+        assert!(plan.iter().any(|step| step.contains("SEARCH table2")), "{condition}: {plan:?}");
     }
 }
 
@@ -435,11 +427,11 @@ async fn older_envelopes_get_the_default_of_an_added_column_or_a_warning() {
 }
 
 #[tokio::test]
-async fn a_topic_with_envelopes_and_plain_objects_is_reported() {
+async fn a_topic_with_envelopes_and_plain_objects_has_the_fields_of_both() {
     let wrapped =
         br#"{"schema":{"type":"struct","fields":[{"field":"n","type":"int32"}]},"payload":{"n":1}}"#;
     for (sql, expected, warnings) in [
-        ("select sum(n) from t", "1", 1),
+        ("select sum(n) from t", "3", 0),
         ("select sum(value->>'n') from t", "3", 0),
         ("select count(*) from t a join t b on a.value_text = b.value_text", "2", 0),
         ("select count(*) from (select value_text from t intersect select '{}')", "0", 1),
@@ -465,19 +457,16 @@ async fn combined_values_do_not_borrow_each_others_types() {
     };
     let sql = "select value->>'n' from (select value from a union all select value from b)";
     assert_eq!(rows(&run(sql, topics(r#"{"n":7}"#)).await), ["1970-01-01T00:00:00.000Z", "7"]);
-    for other in [r#"{"n":7}"#, &wrap(r#""type":"string""#, r#""x""#)] {
-        assert!(run(sql, topics(other)).await.inputs[0].warnings()[0].contains("'n' has different types"));
-    }
+    let later = format!("{sql} where value->>'n' > '1960-01-01'");
+    assert_eq!(difference(&later, topics(r#"{"n":7}"#), "error: is not a number").await, None);
 }
 
-#[test]
-fn a_text_that_is_no_constant_of_an_enum_is_reported() {
-    let field = Field::new("status", Shape::enumeration("NEW", ["NEW", "PAID"].into_iter()));
-    let mut topic = Topic { named: Some(vec!["status".to_owned()]), ..Topic::default() };
-    (topic.source.topic, topic.shapes.value) = ("t".to_owned(), Shape::record("", [field].into_iter()));
-    let (database, topics) = (database::open(SHARED).expect("a database"), [topic]);
+#[tokio::test]
+async fn a_text_that_is_no_constant_of_an_enum_is_reported() {
+    let record = br#"{"schema":{"type":"struct","fields":[{"field":"status","type":"string",
+        "name":"io.debezium.data.Enum","parameters":{"allowed":"NEW,PAID"}}]},"payload":{"status":"NEW"}}"#;
     for (condition, warnings) in [("= 'PAID'", 0), ("in ('NEW', 'PAYED')", 1), ("> 'M'", 0)] {
         let sql = format!("select 1 from t where status {condition}");
-        assert_eq!(rewrite(&database, &sql, &topics).expect(condition).warnings.len(), warnings, "{sql}");
+        assert_eq!(run(&sql, values(&[record])).await.inputs[0].warnings().len(), warnings, "{sql}");
     }
 }

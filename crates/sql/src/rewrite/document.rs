@@ -1,0 +1,211 @@
+//! A place in the records of topics, and the one type that its schemas and its values give it.
+
+use std::collections::BTreeSet;
+
+use super::term::{DURATION, TIMESTAMP, Traits};
+use super::{Term, Type};
+use crate::plan::Types;
+use crate::seen::{
+    self, ARRAY, BLANK, DATE, FRACTION, FRACTION_TEXT, HUGE, INTEGER, Kinds, NUMBERS, NUMERALS, OBJECT, Seen,
+    TEXT, UNKNOWN,
+};
+use klamm_schema::value::Shape;
+use klamm_schema::value::time::Temporal;
+
+/// One source of the values at a place. A compound `SELECT` has several.
+#[derive(Clone, Copy, Debug)]
+pub struct Part<'a> {
+    pub source: usize,
+    pub shape: &'a Shape,
+    pub seen: Option<&'a Seen>,
+    /// True if some values were not looked at.
+    is_unknown: bool,
+}
+
+impl<'a> Part<'a> {
+    fn kinds(&self) -> Kinds {
+        self.seen.map_or(0, |seen| seen.kinds)
+    }
+
+    fn child(self, shape: &'a Shape, seen: Option<&'a Seen>) -> Self {
+        Self { shape, seen, is_unknown: self.is_unknown || self.kinds() & UNKNOWN != 0, ..self }
+    }
+
+    fn item_shape(&self) -> &'a Shape {
+        if let Shape::Array(item) | Shape::Map(item) = self.shape.non_null() { item } else { &Shape::Any }
+    }
+
+    pub fn member(self, name: &str) -> Self {
+        let field = self.shape.fields().iter().find(|field| field.name == name);
+        self.child(
+            field.map_or(self.item_shape(), |field| &field.shape),
+            self.seen.and_then(|seen| seen.members.get(name)),
+        )
+    }
+}
+
+/// Empty for a computed value.
+#[derive(Clone, Debug, Default)]
+pub struct Document<'a>(pub Vec<Part<'a>>);
+
+impl<'a> Document<'a> {
+    pub fn of(source: usize, types: Option<&'a Types>) -> Self {
+        let part = |shape| Part { source, shape, seen: types.map(|types| &types.seen), is_unknown: false };
+        let shapes = types.map_or(&[][..], |types| &types.shapes);
+        Self(if shapes.is_empty() { vec![part(&Shape::Any)] } else { shapes.iter().map(part).collect() })
+    }
+
+    pub fn union(terms: &[&mut Term<'a>]) -> Self {
+        let sources = || {
+            terms
+                .iter()
+                .filter(|term| term.literal.as_deref().is_none_or(|text| !["", "[]", "{}"].contains(&text)))
+        };
+        let mut parts: Vec<_> = sources().flat_map(|term| term.document.0.clone()).collect();
+        let mut known = BTreeSet::new();
+        parts.retain(|part| {
+            known.insert((std::ptr::from_ref(part.shape), part.seen.map(std::ptr::from_ref), part.is_unknown))
+        });
+        let mut union = Self(parts);
+        if sources().any(|term| term.document.0.is_empty()) {
+            union.forget_values();
+        }
+        union
+    }
+
+    /// From now on, only schemas give types.
+    pub fn forget_values(&mut self) {
+        self.0.iter_mut().for_each(|part| part.is_unknown = true);
+    }
+
+    pub fn member(&self, name: &str) -> Self {
+        Self(self.0.iter().map(|part| part.member(name)).collect())
+    }
+
+    /// The items of an array, or the members of an object.
+    pub fn items(&self) -> Self {
+        let items = |part: &Part<'a>| {
+            let seen = part.seen.into_iter().flat_map(Seen::items).map(Some).chain([None]);
+            seen.map(|seen| part.child(part.item_shape(), seen)).collect::<Vec<_>>()
+        };
+        Self(self.0.iter().flat_map(items).collect())
+    }
+
+    pub fn kinds(&self) -> Kinds {
+        self.0.iter().fold(0, |all, part| all | part.kinds()) & !UNKNOWN
+    }
+
+    pub fn source(&self) -> Option<usize> {
+        self.0.first().map(|part| part.source)
+    }
+
+    /// The types that schemas declare.
+    pub fn shapes(&self) -> impl Iterator<Item = &'a Shape> {
+        self.0.iter().map(|part| part.shape.non_null()).filter(|shape| **shape != Shape::Any)
+    }
+
+    /// True if Confluent's notation has a nullable value here under this label.
+    pub fn has_label(&self, name: &String) -> bool {
+        self.0.iter().any(|part| matches!(part.shape, Shape::Nullable(labels, _) if labels.contains(name)))
+            && self.shapes().flat_map(Shape::fields).all(|field| field.name != *name)
+    }
+
+    /// The value at a path in this JSON, which leads here.
+    pub fn extract(&self, json: &Term<'a>, path: &str) -> Term<'a> {
+        let [value, digits] =
+            ["->>", "->"].map(|arrow| json.wrap("(", &format!(" {arrow} {path})"), Type::Any));
+        self.typed(value, Some(&digits))
+    }
+
+    /// Gives the SQL value at this place its type. A decimal needs its JSON, which has all digits.
+    pub fn typed(&self, value: Term<'a>, digits: Option<&Term<'a>>) -> Term<'a> {
+        let kinds = self.kinds();
+        let outline = |shape: &Shape| {
+            if let Shape::Record(_) | Shape::Array(_) | Shape::Map(_) = shape {
+                Shape::Map(Box::default())
+            } else {
+                shape.clone()
+            }
+        };
+        let shape = self.shapes().map(outline).reduce(Shape::merge).unwrap_or_default();
+        let of = |kind, traits| Term { kind, traits, ..value.clone() };
+        let decimal = |scale| {
+            digits.map_or_else(
+                || of(Type::Real, Traits::default()),
+                |digits| digits.wrap("klamm_decimal(", ")", Type::Decimal(scale)),
+            )
+        };
+        let is_unknown = self.0.is_empty() || self.0.iter().any(|part| part.is_unknown);
+        // They do not count in the unit of another topic's schema.
+        let is_declared =
+            |source| self.0.iter().any(|part| part.source == source && *part.shape != Shape::Any);
+        let has_bare_numbers =
+            self.0.iter().any(|part| part.kinds() & NUMBERS != 0 && !is_declared(part.source));
+        let term = match shape {
+            Shape::Decimal(scale) => decimal(scale.and_then(|scale| scale.try_into().ok()).unwrap_or(0)),
+            Shape::Ticks(time) if !has_bare_numbers => {
+                let text = if kinds & NUMBERS == 0 && !is_unknown {
+                    value.clone()
+                } else {
+                    value.counted(time, time.tick())
+                };
+                Term {
+                    kind: Type::Time(time),
+                    traits: Traits { has_ticks: true, ..Traits::default() },
+                    ..text
+                }
+            }
+            Shape::Time(time) if kinds & NUMBERS == 0 => {
+                let is_mixed = time.kind.is_instant() && kinds & !(DATE | seen::TIMESTAMP) != 0;
+                of(Type::Time(time), Traits { is_mixed, has_ticks: time == DURATION, ..Traits::default() })
+            }
+            // JSON has infinity only as a string.
+            Shape::Float if kinds & !NUMBERS != 0 => {
+                of(Type::Real, Traits { is_mixed: true, ..Traits::default() }).map("klamm_try_number(", ")")
+            }
+            Shape::Any if is_unknown => value.clone(),
+            Shape::Any | Shape::Integer if kinds & !INTEGER == HUGE => decimal(0),
+            _ => {
+                let (kind, traits) = infer(kinds | least_kinds(&shape, kinds));
+                of(kind, Traits { is_inferred: shape == Shape::Any, ..traits })
+            }
+        };
+        Term { document: self.clone(), ..term }
+    }
+}
+
+/// What a schema adds to the values that were read. Its strings can be times, but not numbers.
+fn least_kinds(shape: &Shape, kinds: Kinds) -> Kinds {
+    match shape {
+        Shape::Boolean | Shape::Integer => INTEGER,
+        Shape::Float => FRACTION,
+        Shape::Text { .. } if kinds == 0 || kinds & NUMERALS != 0 => TEXT,
+        Shape::Map(_) => OBJECT,
+        _ => 0,
+    }
+}
+
+/// The type of a field with these values.
+fn infer(kinds: Kinds) -> (Type, Traits) {
+    let times = DATE | seen::TIMESTAMP;
+    let only = |own: Kinds| kinds & own != 0 && kinds & !(own | BLANK) == 0;
+    let (kind, own) = match kinds {
+        0 => (Type::Null, 0),
+        _ if kinds & NUMBERS != 0 && kinds & (FRACTION | FRACTION_TEXT | HUGE) != 0 => (Type::Real, NUMBERS),
+        _ if kinds & NUMBERS != 0 => (Type::Integer, NUMBERS),
+        _ if kinds & !(ARRAY | OBJECT) == 0 => (Type::Json, kinds),
+        _ if only(NUMERALS) => (Type::Numeral, NUMERALS),
+        _ if only(DATE) => (Type::Time(Temporal::DATE), DATE),
+        _ if only(times) => (Type::Time(TIMESTAMP), times),
+        _ if only(seen::DURATION) => (Type::Time(DURATION), seen::DURATION),
+        _ => (Type::Text, kinds),
+    };
+    (
+        kind,
+        Traits {
+            is_mixed: kinds & !own != 0,
+            is_loose: kinds & times != 0 || kind.time().is_some(),
+            ..Traits::default()
+        },
+    )
+}

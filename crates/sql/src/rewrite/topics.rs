@@ -1,0 +1,127 @@
+//! The columns of a topic: those of every record, and its fields.
+
+use super::document::Document;
+use super::names::{Column, Rank, Relation};
+use super::narrow::Area;
+use super::{Origin, Result, Rewriter, Stored, Term, Type, refuse};
+use crate::database::{self, quoted, string};
+use crate::plan::Source;
+use crate::seen::{DATE, TIMESTAMP};
+use crate::wire::Json;
+use klamm_base::types::invalid_topic_name;
+use klamm_schema::value::Shape;
+
+/// As many as SQLite can join.
+const TOPICS_MAX: usize = 64;
+
+pub fn is_reserved(name: &str) -> bool {
+    Stored::ALL.iter().any(|column| column.name().eq_ignore_ascii_case(name))
+}
+
+/// One use of a topic's table.
+#[derive(Default)]
+pub struct Table {
+    source: usize,
+    name: String,
+    label: String,
+}
+
+impl<'a> Rewriter<'a> {
+    fn source(&mut self, topic: &str) -> Result<usize> {
+        let sources = &mut self.found.sources;
+        if let Some(index) = sources.iter().position(|source| source.topic == topic) {
+            return Ok(index);
+        }
+        if let Some(problem) = invalid_topic_name(topic) {
+            return refuse(problem);
+        }
+        if sources.len() == TOPICS_MAX {
+            return refuse(format!("the query has more than {TOPICS_MAX} topics: split it"));
+        }
+        sources.push(Source { topic: topic.to_owned(), ..Source::default() });
+        Ok(sources.len() - 1)
+    }
+
+    /// Also returns its text in `FROM`.
+    pub(super) fn topic(&mut self, name: &str, is_latest: bool) -> Result<(String, Relation<'a>)> {
+        let source = self.source(name)?;
+        self.found.sources[source].has_latest |= is_latest;
+        let table = Table { source, name: database::table(source, is_latest), label: self.label("table") };
+        let column = |name: &str, term, rank, stored: Stored| Column {
+            rank,
+            is_hidden: rank != Rank::Declared || stored.is_optional(),
+            stored: vec![(source, stored)],
+            ..Column::new(name, term)
+        };
+        let declared = Stored::ALL
+            .into_iter()
+            .filter(|stored| !stored.is_optional() || self.hidden.contains(stored.name()));
+        let mut columns: Vec<_> = declared
+            .map(|stored| column(stored.name(), self.stored(&table, stored), Rank::Declared, stored))
+            .collect();
+        let (topic, wanted) =
+            (self.topics.map(|topics| &topics[source]), self.hidden.iter().map(String::as_str));
+        let mut fields = topic.map_or_else(|| wanted.clone().collect(), |topic| topic.fields());
+        fields.retain(|name| !is_reserved(name) && self.hidden.contains(&name.to_ascii_lowercase()));
+        columns.extend(
+            fields.iter().map(|name| column(name, self.field(&table, name), Rank::Field, Stored::Fields)),
+        );
+        for name in wanted.filter(|name| {
+            topic.is_some()
+                && !is_reserved(name)
+                && !fields.iter().any(|field| field.eq_ignore_ascii_case(name))
+        }) {
+            if name == "rowid" {
+                columns.push(column(
+                    name,
+                    Term::new(format!("{}.rowid", table.label), Type::Integer),
+                    Rank::Internal,
+                    Stored::Offset,
+                ));
+            } else if topic.is_some_and(|topic| topic.may_lack_fields()) {
+                columns.push(column(name, Term::null(), Rank::Absent, Stored::Fields));
+            }
+        }
+        let read = (!is_latest).then_some(self.found.reads.len());
+        self.found.reads.push((source, vec![Area::ALL]));
+        Ok((format!("{} AS {}", table.name, table.label), Relation { columns, read, ..Relation::default() }))
+    }
+
+    pub(super) fn stored(&self, table: &Table, stored: Stored) -> Term<'a> {
+        let (name, typed) =
+            (quoted(stored.name()), if stored == Stored::ValueText { Stored::Value } else { stored });
+        let types = self.topics.and_then(|topics| topics[table.source].types.get(&typed));
+        let origin = Some(Origin { table: table.name.clone(), sql: name.clone() });
+        let of = |kind| Term { origin: origin.clone(), ..Term::new(format!("{}.{name}", table.label), kind) };
+        let document = Document::of(table.source, types);
+        match stored {
+            Stored::Partition | Stored::Offset => of(Type::Integer),
+            Stored::Timestamp => of(Type::MILLISECONDS),
+            Stored::RawKey | Stored::RawValue => of(Type::Blob),
+            Stored::Key | Stored::Value if types.is_some_and(|types| types.are_integers) => Term {
+                exact: Some(of(Type::Blob).into()),
+                ..of(Type::Blob).wrap("klamm_binary(", ")", Type::Integer)
+            },
+            Stored::Key | Stored::ValueText => {
+                let has_times = document.kinds() & (DATE | TIMESTAMP) != 0;
+                Term { document, ..of(Type::Text).loose(has_times) }
+            }
+            Stored::Value | Stored::Headers | Stored::Fields => {
+                let json = Term { document, embedded: Some(Json::All), ..of(Type::Json) };
+                let has_blobs = stored == Stored::Value && types.is_some_and(|types| types.has_blobs);
+                if has_blobs { json.map("klamm_unless_blob(", ")") } else { json }
+            }
+        }
+    }
+
+    pub(super) fn field(&self, table: &Table, name: &str) -> Term<'a> {
+        let fields = self.stored(table, Stored::Fields);
+        let document = fields.document.member(name);
+        let mut term = document.extract(&fields, &string(&format!("$.{}", serde_json::Value::from(name))));
+        // Only paths have to work as they do on the JSON of Confluent's tools.
+        term.traits.has_ticks &= term.kind == Type::Time(super::term::DURATION);
+        term.embedded = (term.kind == Type::Json && !term.traits.is_inferred).then_some(Json::All);
+        let is_float = term.kind == Type::Real && document.shapes().any(|shape| *shape == Shape::Float);
+        if is_float { term.map("klamm_float(", ")") } else { term }
+    }
+}

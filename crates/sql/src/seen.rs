@@ -1,0 +1,219 @@
+//! The kinds of values that were read at each JSON path. A field without a schema gets its type from them.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde::de::{MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer as _, Serialize};
+use serde_json::value::RawValue;
+
+use crate::functions::number::{is_numeral, parse_number};
+use crate::functions::time::{instant, is_duration};
+
+/// A set of the constants below.
+pub(crate) type Kinds = u16;
+pub(crate) const BOOLEAN: Kinds = 1;
+pub(crate) const INTEGER: Kinds = 1 << 1;
+/// An integer beyond 64 bits.
+pub(crate) const HUGE: Kinds = 1 << 2;
+pub(crate) const FRACTION: Kinds = 1 << 3;
+pub(crate) const INTEGER_TEXT: Kinds = 1 << 4;
+pub(crate) const FRACTION_TEXT: Kinds = 1 << 5;
+pub(crate) const DATE: Kinds = 1 << 6;
+pub(crate) const TIMESTAMP: Kinds = 1 << 7;
+pub(crate) const DURATION: Kinds = 1 << 8;
+pub(crate) const BLANK: Kinds = 1 << 9;
+/// Any other text.
+pub(crate) const TEXT: Kinds = 1 << 10;
+pub(crate) const ARRAY: Kinds = 1 << 11;
+pub(crate) const OBJECT: Kinds = 1 << 12;
+/// Some members or items were beyond a limit.
+pub(crate) const UNKNOWN: Kinds = 1 << 13;
+/// Only the name was noted.
+const SKIPPED: Kinds = 1 << 14;
+/// With [`TEXT`], for one that converts to a number without being a numeral, such as `007`.
+pub(crate) const CODE: Kinds = 1 << 15;
+pub(crate) const NUMBERS: Kinds = BOOLEAN | INTEGER | HUGE | FRACTION;
+pub(crate) const NUMERALS: Kinds = INTEGER_TEXT | FRACTION_TEXT;
+
+const DEPTH_MAX: usize = 24;
+const PATHS_MAX: usize = 50_000;
+/// Limits for the members of an object that the statement does not name.
+pub(crate) const NAMES_MAX: usize = 1_000;
+const NAME_BYTES_MAX: usize = 256;
+
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub(crate) struct Seen {
+    pub kinds: Kinds,
+    pub members: BTreeMap<String, Self>,
+    /// The items of arrays, and the members that the statement does not name.
+    pub others: Option<Box<Self>>,
+}
+
+impl Seen {
+    /// What `json_each` gives.
+    pub fn items(&self) -> impl Iterator<Item = &Self> {
+        self.members.values().filter(|member| member.kinds != SKIPPED).chain(self.others.as_deref())
+    }
+}
+
+/// The members whose types a statement needs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct Wanted {
+    names: BTreeSet<String>,
+    /// True if it can reach members without their names.
+    pub has_items: bool,
+    /// True for `DESCRIBE`.
+    pub is_all: bool,
+}
+
+/// Columns ignore case, and a path may have `orderId` for `order_id`.
+fn comparable(name: &str) -> String {
+    name.chars().filter(|one| *one != '_').map(|one| one.to_ascii_lowercase()).collect()
+}
+
+impl Wanted {
+    pub fn add(&mut self, name: &str) {
+        self.names.insert(comparable(name));
+    }
+
+    pub fn has(&self, name: &str) -> bool {
+        self.names.contains(&comparable(name))
+    }
+}
+
+/// Passes on the members of an object with their quoted names, or the items of an array.
+struct Children<F>(F);
+
+impl<'j, F: FnMut(Option<&'j str>, &'j str)> Visitor<'j> for Children<F> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object or an array")
+    }
+
+    fn visit_map<A: MapAccess<'j>>(mut self, mut map: A) -> Result<(), A::Error> {
+        while let Some((name, value)) = map.next_entry::<&RawValue, &RawValue>()? {
+            self.0(Some(name.get()), value.get());
+        }
+        Ok(())
+    }
+
+    fn visit_seq<A: SeqAccess<'j>>(mut self, mut items: A) -> Result<(), A::Error> {
+        while let Some(item) = items.next_element::<&RawValue>()? {
+            self.0(None, item.get());
+        }
+        Ok(())
+    }
+}
+
+fn content(quoted: &str) -> Cow<'_, str> {
+    let escaped = quoted.contains('\\').then(|| serde_json::from_str(quoted).ok()).flatten();
+    escaped.map_or(Cow::Borrowed(&quoted[1..quoted.len() - 1]), Cow::Owned)
+}
+
+pub(crate) struct Observer<'w> {
+    wanted: &'w Wanted,
+    paths_left: usize,
+}
+
+impl<'w> Observer<'w> {
+    pub fn new(wanted: &'w Wanted) -> Self {
+        Self { wanted, paths_left: PATHS_MAX }
+    }
+
+    /// Notes valid JSON.
+    pub fn json(&mut self, seen: &mut Seen, json: &str, depth: usize) {
+        let json = json.trim_ascii();
+        seen.kinds |= match json.as_bytes() {
+            [b'"', ..] => return self.text(seen, &content(json), depth),
+            [first @ (b'{' | b'['), ..] => {
+                self.children(seen, json, depth, &mut |_, _| {});
+                if *first == b'{' { OBJECT } else { ARRAY }
+            }
+            [b'n', ..] => 0,
+            [b't' | b'f', ..] => BOOLEAN,
+            _ if json.parse::<i64>().is_ok() => INTEGER,
+            _ if json.contains(['.', 'e', 'E']) => FRACTION,
+            _ => HUGE,
+        };
+    }
+
+    pub fn text(&mut self, seen: &mut Seen, text: &str, depth: usize) {
+        seen.kinds |= match text.trim_ascii_start().as_bytes() {
+            [] => BLANK,
+            // Paths also lead into JSON that is stored as a string.
+            [b'{' | b'[', ..] => {
+                self.children(seen, text, depth, &mut |_, _| {});
+                TEXT
+            }
+            _ if is_numeral(text) && text.contains('.') => FRACTION_TEXT,
+            _ if is_numeral(text) => INTEGER_TEXT,
+            _ if instant(text).is_some() => {
+                if text.len() <= "2026-01-31".len() {
+                    DATE
+                } else {
+                    TIMESTAMP
+                }
+            }
+            _ if is_duration(text) => DURATION,
+            _ if parse_number(text).is_some() => TEXT | CODE,
+            _ => TEXT,
+        };
+    }
+
+    /// Notes a value, and returns an object with its wanted members.
+    pub fn fields(&mut self, seen: &mut Seen, json: &str) -> String {
+        let mut fields = String::from("{");
+        self.children(seen, json, 0, &mut |name, value| {
+            let comma = if fields.len() > 1 { "," } else { "" };
+            fields.extend([comma, name, ":", value]);
+        });
+        fields + "}"
+    }
+
+    fn children(&mut self, seen: &mut Seen, json: &str, depth: usize, keep: &mut dyn FnMut(&str, &str)) {
+        let wanted = self.wanted;
+        if depth == DEPTH_MAX || depth > 0 && self.paths_left == 0 || *wanted == Wanted::default() {
+            seen.kinds |= UNKNOWN;
+            return;
+        }
+        let visit = |quoted: Option<&str>, value: &str| {
+            if let Some(quoted) = quoted {
+                if self.member(seen, &content(quoted), value, depth) {
+                    return keep(quoted, value);
+                } else if !wanted.has_items {
+                    return;
+                }
+            }
+            self.paths_left = self.paths_left.saturating_sub(seen.others.is_none().into());
+            self.json(seen.others.get_or_insert_default(), value, depth + 1);
+        };
+        // SQLite also reads JSON5.
+        if serde_json::Deserializer::from_str(json).deserialize_any(Children(visit)).is_err()
+            && json.starts_with(['{', '['])
+        {
+            seen.kinds |= UNKNOWN;
+        }
+    }
+
+    /// Returns true if it is wanted.
+    fn member(&mut self, seen: &mut Seen, name: &str, value: &str, depth: usize) -> bool {
+        if let Some(member) = seen.members.get_mut(name) {
+            return (member.kinds != SKIPPED).then(|| self.json(member, value, depth + 1)).is_some();
+        }
+        let has_room = seen.members.len() < NAMES_MAX && name.len() <= NAME_BYTES_MAX;
+        let is_wanted = self.wanted.has(name) || has_room && self.wanted.is_all;
+        if !is_wanted && (!has_room || depth > 0) {
+            return false;
+        }
+        if seen.members.len() == PATHS_MAX {
+            seen.kinds |= UNKNOWN;
+            return true;
+        }
+        self.paths_left = self.paths_left.saturating_sub(1);
+        seen.members.entry(name.to_owned()).or_default().kinds = if is_wanted { 0 } else { SKIPPED };
+        self.member(seen, name, value, depth)
+    }
+}

@@ -1,0 +1,263 @@
+//! Parses a statement. The standard syntax that SQLite's grammar lacks is first written as function calls.
+
+use std::collections::{BTreeSet, HashMap};
+
+use sqlite3_parser::ast::{Cmd, OneSelect, ResultColumn, Select, Stmt};
+use sqlite3_parser::lexer::Scanner;
+use sqlite3_parser::lexer::sql::{Parser, TokenType, Tokenizer};
+use sqlite3_parser::{Bump, FallibleIterator as _};
+
+use crate::database::string;
+use crate::error::Error;
+
+type Result<T> = std::result::Result<T, Error>;
+
+const STATEMENT_BYTES_MAX: usize = 64 << 10;
+const NESTING_MAX: usize = 200;
+pub(crate) const READ_ONLY: &str = "only a single SELECT statement is allowed: topics are read-only here";
+const UNITS: &str = "year month week day hour minute second millisecond microsecond";
+const AFTER_COLUMNS: &str = "from where group having order limit union intersect except ;";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Form {
+    Query,
+    /// With its keywords.
+    Explain(&'static str),
+    /// The statement selects all from the topic.
+    Describe,
+}
+
+pub(crate) struct Statement<'a> {
+    pub form: Form,
+    pub select: &'a Select<'a>,
+    /// All that may be names of columns, in lowercase.
+    pub words: BTreeSet<String>,
+    /// The user's text of the result columns, by the parser's.
+    pub spellings: HashMap<String, String>,
+}
+
+/// A token, or a pair of parentheses.
+struct Node<'s> {
+    text: &'s str,
+    token: TokenType,
+    start: usize,
+    inner: Option<Vec<Self>>,
+}
+
+impl Node<'_> {
+    fn is(&self, words: &str) -> bool {
+        words.split(' ').any(|word| word.eq_ignore_ascii_case(self.text))
+    }
+
+    fn end(&self) -> usize {
+        self.start + self.text.len()
+    }
+
+    fn is_name(&self) -> bool {
+        self.token == TokenType::TK_ID || self.is("key")
+    }
+
+    /// Any other string after a name is an alias.
+    fn is_figure(&self) -> bool {
+        self.text.starts_with('\'')
+            && self.text.contains(|one: char| one.is_ascii_digit())
+            && !self.text[1..].starts_with(|first: char| first.is_lowercase())
+    }
+
+    fn is_unit(&self) -> bool {
+        UNITS.split(' ').any(|unit| unit.eq_ignore_ascii_case(self.text.trim_end_matches(['s', 'S'])))
+    }
+}
+
+/// The content of a name or a string.
+pub(crate) fn unquoted(token: &str) -> String {
+    match token.get(..1) {
+        Some("[") => token[1..token.len() - 1].to_owned(),
+        Some(quote @ ("\"" | "'" | "`")) => token[1..token.len() - 1].replace(&quote.repeat(2), quote),
+        _ => token.to_owned(),
+    }
+}
+
+/// A name as SQL compares it.
+pub(crate) fn folded(token: &str) -> String {
+    unquoted(token).to_ascii_lowercase()
+}
+
+fn invalid(problem: impl std::fmt::Display) -> Error {
+    // The position is one in the translated text.
+    let problem = problem.to_string();
+    Error::Failed(format!(
+        "{}. The dialect is SQLite's; a name with dots or hyphens, or one that is a keyword, needs double quotes",
+        problem.rsplit_once(" at ").map_or(&*problem, |(cause, _)| cause)
+    ))
+}
+
+fn nodes<'s>(sql: &'s str, words: &mut BTreeSet<String>) -> Result<Vec<Node<'s>>> {
+    let (mut scanner, mut level, mut outer) = (Scanner::new(Tokenizer::new()), Vec::new(), Vec::new());
+    let mut last = 0;
+    loop {
+        if sql[last..].trim_start().starts_with("::") {
+            return Err(Error::Failed("write x::type as cast(x as type)".to_owned()));
+        }
+        let (start, Some((_, token)), end) = scanner.scan(sql.as_bytes()).map_err(invalid)? else {
+            return if outer.is_empty() { Ok(level) } else { Err(invalid("a parenthesis is not closed")) };
+        };
+        match &sql[start..end] {
+            "(" if outer.len() == NESTING_MAX => {
+                return Err(Error::Failed(format!(
+                    "the query has more than {NESTING_MAX} levels of parentheses: use WITH"
+                )));
+            }
+            "(" => outer.push((start, std::mem::take(&mut level))),
+            ")" => {
+                let (start, around) = outer.pop().ok_or_else(|| invalid("a parenthesis is not opened"))?;
+                let inner = Some(std::mem::replace(&mut level, around));
+                level.push(Node { text: &sql[start..end], token, start, inner });
+            }
+            text => {
+                words.insert(folded(text));
+                level.push(Node { text, token, start, inner: None });
+            }
+        }
+        last = end;
+    }
+}
+
+fn translate(mut nodes: &[Node<'_>]) -> Result<String> {
+    let mut sql = String::new();
+    while !nodes.is_empty() {
+        let (text, used) = translate_first(nodes)?;
+        sql.extend([&*text, " "]);
+        nodes = &nodes[used..];
+    }
+    Ok(sql)
+}
+
+/// Also returns the number of nodes that it has used.
+fn translate_first(nodes: &[Node<'_>]) -> Result<(String, usize)> {
+    let position = |nodes: &[Node<'_>], word| nodes.iter().position(|node| node.is(word));
+    Ok(match nodes {
+        [kind, text, ..] if kind.is("date time timestamp") && text.is_figure() => {
+            (format!("CAST({} AS {})", text.text, kind.text), 2)
+        }
+        [word, count, unit, rest @ ..]
+            if word.is("interval")
+                && unit.is_unit()
+                && count.text.starts_with(|first: char| first.is_ascii_digit() || "'(".contains(first)) =>
+        {
+            let has_precision = rest.first().is_some_and(|next| next.inner.is_some());
+            (
+                format!("interval({}, '{}')", translate(&nodes[1..2])?, unit.text),
+                3 + usize::from(has_precision),
+            )
+        }
+        [word, text, ..] if word.is("interval") && text.is_figure() => {
+            (format!("interval({})", text.text), 2)
+        }
+        [name, Node { inner: Some(inner), .. }, ..]
+            if name.is("extract") && position(inner, "from") == Some(1) =>
+        {
+            (format!("extract({}, {})", string(&unquoted(inner[0].text)), translate(&inner[2..])?), 2)
+        }
+        [name, Node { inner: Some(inner), .. }, ..]
+            if name.is("substring") && position(inner, "from for").is_some() =>
+        {
+            let parts = inner.split(|node| node.is("from for")).map(translate);
+            let mut parts = parts.collect::<Result<Vec<_>>>()?;
+            match (position(inner, "from"), position(inner, "for")) {
+                (None, _) => parts.insert(1, "1".to_owned()),
+                (Some(start), Some(length)) if length < start => parts.swap(1, 2),
+                _ => {}
+            }
+            (format!("substring_from({})", parts.join(", ")), 2)
+        }
+        // The parser would take the second number for the offset.
+        [word, rest @ ..] if word.is("limit") && position(rest, ",").is_some() => {
+            let parts = rest.rsplit(|node| node.is(",")).map(translate).collect::<Result<Vec<_>>>()?;
+            (format!("LIMIT {}", parts.join("OFFSET ")), nodes.len())
+        }
+        [value, index, ..] if is_subscript(value, index) => {
+            return Err(Error::Failed(format!(
+                "{0}{1} is not supported: write {0}->>0 for the first element, or {0}->>'name' for a member",
+                value.text, index.text
+            )));
+        }
+        [Node { inner: Some(inner), .. }, rest @ ..] => {
+            let (sql, skipped) =
+                (translate(inner)?, usize::from(rest.first().is_some_and(|next| next.is("as"))));
+            match (inner.first(), &rest[skipped..]) {
+                (Some(first), [alias, Node { inner: Some(_), text: names, .. }, ..])
+                    if first.is("select values with") && alias.is_name() =>
+                {
+                    let table = "\"derived table\"";
+                    (
+                        format!("(WITH {table}{names} AS ({sql}) SELECT * FROM {table}) AS {}", alias.text),
+                        3 + skipped,
+                    )
+                }
+                _ => (format!("({sql})"), 1),
+            }
+        }
+        _ => (nodes[0].text.to_owned(), 1),
+    })
+}
+
+/// SQLite would read `tags[1]` as `tags AS "1"`.
+fn is_subscript(value: &Node<'_>, index: &Node<'_>) -> bool {
+    let Some(content) = index.text.strip_prefix('[') else { return false };
+    let is_constant = content.starts_with(|first: char| first.is_ascii_digit() || "'\"-".contains(first));
+    value.end() == index.start && (value.is_name() || is_constant && value.text.ends_with([')', '\'']))
+}
+
+fn first_select<'a>(arena: &'a Bump, sql: &str) -> Result<(Form, &'a Select<'a>)> {
+    match Parser::new(arena, arena.alloc_str(sql).as_bytes()).next().map_err(invalid)? {
+        Some(Cmd::Stmt(Stmt::Select(select))) => Ok((Form::Query, select)),
+        Some(Cmd::Explain(Stmt::Select(select))) => Ok((Form::Explain("EXPLAIN"), select)),
+        Some(Cmd::ExplainQueryPlan(Stmt::Select(select))) => {
+            Ok((Form::Explain("EXPLAIN QUERY PLAN"), select))
+        }
+        _ => Err(Error::Failed(READ_ONLY.to_owned())),
+    }
+}
+
+/// Collects the text of result columns, which the parser does not keep. The outermost comes first.
+fn spell(sql: &str, nodes: &[Node<'_>], spellings: &mut HashMap<String, String>) -> Result<()> {
+    for list in nodes.split(|node| node.is("select")).skip(1) {
+        let list = &list[usize::from(list.first().is_some_and(|first| first.is("distinct all")))..];
+        let end = (1..list.len()).find(|at| list[*at].is(AFTER_COLUMNS) && !list[at - 1].is("distinct"));
+        for item in list[..end.unwrap_or(list.len())].split(|node| node.is(",")) {
+            if let Some((first, last)) = item.first().zip(item.last())
+                && let Ok((_, select)) = first_select(&Bump::new(), &format!("SELECT {}", translate(item)?))
+                && let OneSelect::Select { columns: [ResultColumn::Expr(value, None)], .. } =
+                    &select.body.select
+            {
+                spellings.entry(value.to_string()).or_insert_with(|| sql[first.start..last.end()].to_owned());
+            }
+        }
+    }
+    nodes.iter().filter_map(|node| node.inner.as_ref()).try_for_each(|inner| spell(sql, inner, spellings))
+}
+
+pub(crate) fn parse<'a>(arena: &'a Bump, sql: &str) -> Result<Statement<'a>> {
+    if sql.len() > STATEMENT_BYTES_MAX {
+        return Err(Error::Failed(format!(
+            "the query is longer than {STATEMENT_BYTES_MAX} bytes: shorten it"
+        )));
+    }
+    if sql.contains('\0') {
+        return Err(Error::Failed("the query has a NUL character: write it as char(0)".to_owned()));
+    }
+    let (mut words, mut spellings) = (BTreeSet::new(), HashMap::new());
+    let nodes = nodes(sql, &mut words)?;
+    let statements: Vec<_> = nodes.split(|node| node.is(";")).filter(|nodes| !nodes.is_empty()).collect();
+    let (form, select) = match statements[..] {
+        [[word, topic]] if word.is("describe") && topic.inner.is_none() => {
+            (Form::Describe, first_select(arena, &format!("SELECT * FROM {}", topic.text))?.1)
+        }
+        [[word, ..]] if word.is("describe") => return Err(invalid("DESCRIBE takes one topic")),
+        [only] => first_select(arena, &translate(only)?)?,
+        _ => return Err(Error::Failed(READ_ONLY.to_owned())),
+    };
+    spell(sql, &nodes, &mut spellings)?;
+    Ok(Statement { form, select, words, spellings })
+}

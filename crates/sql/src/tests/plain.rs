@@ -1,0 +1,203 @@
+//! Names and types in JSON without a schema, standard date syntax, and the table of signatures.
+
+use super::{Batches, batch, difference, rows, run, values};
+use crate::database;
+use crate::rewrite::signatures::{is_among, named};
+use crate::supervisor::SHARED;
+
+fn topics() -> Batches {
+    let orders = [
+        r#"{"id":100,"status":"FAILED","total":25,"qty":2,"day":"2026-01-31","due":"2026-03-02","fee":"9.50","took":"9s","last":"MÜLLER",
+            "at":"2026-03-01T10:00:00+02:00","code":200,"items":[{"price":3},{"price":0.5}],"e":1,"E":2,"big":18446744073709551615}"#,
+        r#"{"id":101,"status":"PAID","total":9.5,"qty":2,"day":"2026-03-02","due":"2026-03-04","fee":"120.00","took":"2m0s","last":"1984",
+            "at":"2026-03-01T09:00:00.000+0000","code":"timeout","items":[],"ms":1772359200000,"big":18446744073709551614}"#,
+        r#"{"id":102,"status":"PAID","total":NaN,"took":"120ms","at":"2026-03-01 08:00:00","code":"404","us":"03/01/2026","rare":true}"#,
+    ];
+    let keys = [100_i64, 101, -1].map(i64::to_be_bytes);
+    let records: Vec<_> =
+        keys.iter().zip(orders).map(|(key, value)| (0, Some(&key[..]), Some(value.as_bytes()))).collect();
+    let other = batch(&[(0, Some(b"a"), Some(br#"{"qty":7,"id":"100","note":"x"}"#))]);
+    vec![("t", 0, batch(&records)), ("u", 0, other), ("binary", 0, batch(&[(0, Some(b"a"), Some(b"\xff"))]))]
+}
+
+/// Each line has a query, `=>`, and what [`difference`] expects.
+async fn check(cases: &str) {
+    let mut wrong = Vec::new();
+    for (sql, expected) in cases.lines().map(|line| line.split_once(" => ").expect(line)) {
+        wrong.extend(difference(sql.trim(), topics(), expected).await);
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[tokio::test]
+async fn a_field_is_a_column_in_every_query() {
+    check(
+        "with w(id) as (values (100), (999)) select id from w where id not in (select id from t) => 999
+        select 'FAILED' as status, count(*) from t where status = 'FAILED' => FAILED|1
+        select id from t, json_each(items) => 100 100
+        select sum(i.value->>'price') from json_each(items) i, t => 3.5
+        select id from t where exists (select 1 from u where note = 'x' and status = 'FAILED') => 100
+        select id from t where rare limit 1 => 102
+        select e, E, QTY from t limit 1 => 1|2|2
+        select sum(qty), count(note) from (select * from t union all select * from u) => 11|1; warning: 64-bit
+        select note, status from (select * from u, t) limit 1 => x|FAILED; warning: 64-bit
+        select * from u where qty = 7 => 0|0|0|a|{\"qty\":7,\"id\":\"100\",\"note\":\"x\"}|{}|7
+        select qty, count(*) from t full join u using (qty) group by 1 => NULL|1 2|2 7|1
+        select status, count(*) as qty from t group by 1 having qty > 1 => PAID|2
+        select n from (select id from t) as x (n) limit 1 => 100
+        select qty from t, u => error: ambiguous column name: qty
+        select totl from t => error: The fields of t are
+        select items.price from t => error: items->>'price'
+        select sum(total) from empty => NULL; warning: total is NULL
+        select key k, count(*) from binary group by k => a|1
+        select total from binary => error: was not decoded",
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn queries_from_before_fields_were_columns_keep_their_results() {
+    check(
+        "select value->>'status' as status, count(*) from t group by status => FAILED|1 PAID|2
+        select value->>'id' % 100 as id from t where id = 1 => 1; warning: means the alias
+        select date(timestamp) as day, count(*) from t group by day => 1970-01-01|3; warning: means the alias
+        with w(id) as (values (100), (9)) select id from w join t on value->>'id' = id => 100; warning: another table
+        with w(id) as (values (100), (9)) select id from w where exists (select 1 from t where value->>'id' = id) => 100
+        select qty from (select *, value->>'qty' + 1 as qty from u) => 8; warning: another table
+        select value->>'ms' / 3600000, value->>'at', value->>'fee' from t where offset + 0 = 1 => 492322|2026-03-01T09:00:00.000+0000|120.00
+        select count(*) from t where value->>'day' between '2026-01' and '2026-02-31' => 1
+        select count(*) from t where date(value->>'us') is null => 3
+        select timestamp 'time' from u => 0",
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn a_field_has_one_type_for_all_operations() {
+    check(
+        "select sum(total / qty), sum(value->>'total' / 2), max(total) / 2, sum(id / qty) from t => 17.25|17.25|12.5|100
+        select total / qty from t limit 1 => 12.5
+        select qty / 2 from u where offset = 0 => 3; warning: divided as integers
+        select i.value->>'price' / 2 from t, json_each(items) i => 1.5 0.25
+        select due - day, day + 1 from t where due - day > 14 => 30|2026-02-01
+        select count(distinct at), max(at), sum(at > (select max(at) from t)) from t => 2|2026-03-01T09:00:00.000+0000|0
+        select count(*) from t group by at order by at => 2 1
+        select count(*) from t a join t b using (at) => 5
+        select fee from t where fee > 5 order by fee desc => 120.00 9.50; warning: ordered as numbers
+        select max(last) from t => MÜLLER
+        select took from t where took > '5s' order by took desc => 2m0s 9s
+        select sum(took), min(took), extract(epoch from max(took)) / 100 from t => 129.120s|120ms|1.2
+        select min(code), max(code), sum(code), sum(code = 404) from t => 200|404|604|1; warning: 'timeout' is not a number
+        select code from t order by code desc => 404 200 timeout; warning: 'timeout' is not a number
+        select count(distinct big), max(big) from t => 2|18446744073709551615
+        select key, hex(key) from t where key = id order by key desc limit 1 => 101|0000000000000065; warning: 64-bit integers",
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn sqlite_does_not_guess() {
+    check(
+        "select status + ' ' + last from t => error: join texts with ||
+        select status + status from t => error: join texts with ||
+        select date(ms, 'unixepoch') from t => error: milliseconds / 1000
+        select date(us) from t => error: '03/01/2026' is not a time
+        select 1 from t where at > us => error: '03/01/2026' is not a time
+        select date(day, status) from t => error: 'FAILED' is not a date modifier
+        select strftime('%Q', at) from t => error: does not know a code
+        select time(at) from t => 08:00:00 09:00:00 08:00:00
+        select lower(last), last like 'mü%', last = 'müller' collate nocase from t limit 1 => müller|1|1
+        select round(774, -2), 2.5 % 2, -7 % 2 => 800.0|0.5|-1
+        select items[1] from t => error: items->>0
+        select id::text from t => error: cast(x as type)
+        select now() => error: current_timestamp",
+    )
+    .await;
+}
+
+/// The values are PostgreSQL's, which has a timestamp where a date plus whole days or months is a date in the standard.
+#[tokio::test]
+async fn standard_date_syntax_works() {
+    check(
+        "select date '1998-12-01' - interval '90' day (3), date '2024-01-31' + interval '1' month => 1998-09-02|2024-02-29
+        select date '2024-02-29' - interval '1 year', date '2026-01-01' + interval '36 hours' => 2023-02-28|2026-01-02T12:00:00Z
+        select timestamp '2026-01-01 00:00:01.5' - timestamp '2026-01-01 01:00+01', time '23:30' + interval 1 hour => 1.500s|00:30:00
+        select day + qty * interval '1' month, day - interval (qty) day from t limit 1 => 2026-03-31|2026-01-29T00:00:00Z
+        select extract(year from day), extract(week from day), extract(dow from day), extract(hour from at) from t limit 1 => 2026|5|6|8
+        select date_trunc('week', at), date_trunc('quarter', due) from t limit 1 => 2026-02-23T00:00:00Z|2026-01-01
+        select date_trunc('hour', timestamp '1969-12-31 23:59:59') => 1969-12-31T23:00:00Z
+        select count(*) from u where timestamp > current_timestamp - interval '1' hour => 0
+        select count(*) over (order by at range interval '59' minute preceding) from t => 2 2 1
+        select substring('abcdef' from 2 for 3), substring('abcdef' from -1 for 3), substring('abc' from 2), substring('abc' for 1) => bcd|a|bc|a
+        select date '2026-02-30' => error: is no date
+        select day + interval '1 month 1 day' from t => error: separately
+        select extract(year from ms) from t => error: datetime(seconds, 'unixepoch')",
+    )
+    .await;
+    assert_eq!(
+        run("select Extract( year from date '2026-01-01')", Vec::new()).await.columns,
+        ["Extract( year from date '2026-01-01')"]
+    );
+}
+
+#[tokio::test]
+async fn the_last_of_many_records_can_change_a_type() {
+    let mut records = vec![&br#"{"n":1}"#[..]; 3_000];
+    records[1_500] = br#"{"n":1,"rare":1}"#;
+    records[2_999] = br#"{"n":1.0}"#;
+    assert_eq!(rows(&run("select sum(n / 2), sum(rare) from t", values(&records)).await), ["1500.0|1"]);
+}
+
+#[tokio::test]
+async fn describe_lists_the_columns_with_their_types() {
+    let listed = rows(&run("describe t", topics()).await);
+    for row in [
+        "key|integer|record",
+        "total|real|values",
+        "code|integer, mixed|values",
+        "took|duration|values",
+        "items->>0->>'price'|real|values",
+    ] {
+        assert!(listed.iter().any(|listed| listed == row), "{row}: {listed:?}");
+    }
+}
+
+#[test]
+fn every_function_of_sqlite_has_a_signature_or_a_reason() {
+    let syntax = "-> ->> nullif current_date current_time current_timestamp";
+    let not_about_records = "changes total_changes last_insert_rowid load_extension match subtype sqlite_log \
+        sqlite_compileoption_get sqlite_compileoption_used";
+    let database = database::open(SHARED).expect("a database");
+    let mut list = database.prepare("select distinct name from pragma_function_list").expect("a statement");
+    let mut names: Vec<String> =
+        list.query_map([], |row| row.get(0)).and_then(Iterator::collect).expect("names");
+    names.retain(|name| {
+        !name.starts_with("klamm_")
+            && named(name).next().is_none()
+            && !is_among(syntax, name)
+            && !is_among(not_about_records, name)
+    });
+    assert_eq!(names, [""; 0]);
+}
+
+#[test]
+fn no_sequence_of_tokens_panics() {
+    let tokens: Vec<_> = "( ) ( ) , , * t t a a 1 '1' '2026-01-01' select from where as interval day date extract substring for limit [1] \
+        ->> '$.a[' + / = in over with union values order by group join using é \"\" ; max null".split(' ').collect();
+    let (database, mut state, mut planned) = (database::open(SHARED).expect("a database"), 1_u64, 0);
+    for length in (1..9).cycle().take(30_000) {
+        let next = |_| {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            tokens[usize::from((state >> 48) as u16) % tokens.len()]
+        };
+        let (sql, arena) = (
+            format!("select {} from t", Vec::from_iter((0..length).map(next)).join(" ")),
+            sqlite3_parser::Bump::new(),
+        );
+        planned += usize::from(
+            crate::syntax::parse(&arena, &sql)
+                .is_ok_and(|parsed| crate::rewrite::Plan::new(&database, &parsed).is_ok()),
+        );
+    }
+    assert!(planned > 1_000, "{planned}");
+}
