@@ -157,7 +157,7 @@ def query(chance, rows):
     """Returns a query with `{t}` for the table, and `{name}` for a field."""
     where = f"where {condition(chance, rows)} {chance.choice(['and', 'or', 'or not'])} {condition(chance, rows)}"
     group, number, field = chance.choice(GROUPS), chance.choice(NUMBERS), f"{{{chance.choice(list(COLUMNS))}}}"
-    statistics = f"sum({number}), avg({number}), median({number} / 1.0), stddev({number})"
+    statistics = f"sum({number}), avg({number}), median(({number}) / 1.0), stddev({number})"
     part = f"select {field} f, {{amount}} a from {{t}}"
     queries = [
         f"select {group}, sum({{amount}}), {statistics} from {{t}} {where} group by 1 order by 1 nulls first",
