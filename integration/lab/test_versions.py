@@ -62,3 +62,11 @@ def test_clusters_inherit_the_release_of_the_lab_and_their_nodes_cooperate(monke
             assert "Produce(0): 0 to 12" in api_versions(kafka)
         with pytest.raises(LabError, match=r"use one of 3\.9, 4\.0"):
             lab.kafka(config={"klamm.kafka.version": "2.8"})
+
+
+def test_rules_do_not_decode_a_request_that_claims_billions_of_topics() -> None:
+    with Lab() as lab, lab.kafka() as kafka:
+        rule = kafka.fault("Metadata client=raw always observe")
+        assert call(kafka.bootstrap_servers, "raw", 3, 1, struct.pack(">i", 2**31 - 1)) == b""
+        assert call(kafka.bootstrap_servers, "raw", 3, 1, struct.pack(">i", 0))
+        assert rule.hits() == 1
