@@ -121,6 +121,12 @@ impl ProtobufSchema {
         self.file.members.messages.iter().flat_map(|message| &message.fields).any(|field| field.name == name)
     }
 
+    /// The full names of the top-level messages.
+    pub fn messages(&self) -> Vec<String> {
+        let package = self.file.package.as_ref().map(|package| format!("{package}.")).unwrap_or_default();
+        self.file.members.messages.iter().map(|message| format!("{package}{}", message.name)).collect()
+    }
+
     /// The full name of the message that the payload's indexes select.
     pub fn message_name(&self, payload: &[u8]) -> Result<String, RecordError> {
         indexes::read(&self.file, payload).map(|(name, _)| name).map_err(Fault::into_error)

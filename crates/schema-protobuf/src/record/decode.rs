@@ -11,7 +11,7 @@ use prost_reflect::{
 };
 
 use super::pool::declared_name;
-use super::{ANY, Fault, Records, any_name, plain};
+use super::{ANY, Fault, Records, any_name, opaque, plain};
 use crate::limits::DECODED_BYTES;
 
 pub fn to_json(
@@ -111,16 +111,19 @@ impl Writer<'_> {
     fn any(&mut self, any: &DynamicMessage) -> Result<(), Fault> {
         let (url, value) = (any.get_field_by_number(1), any.get_field_by_number(2));
         let url = url.as_deref().and_then(Value::as_str).unwrap_or_default();
-        let Some(descriptor) = self.records.pool.get_message_by_name(any_name(url)) else {
-            return Err(Fault::new(format!("the type {url:?} of this `Any` is unknown; import its file")));
-        };
-        let has_fields =
-            form(&descriptor) == Form::Object && descriptor.full_name() != "google.protobuf.Empty";
-        let inner = self
-            .decode(descriptor, value.as_deref().and_then(Value::as_bytes).map_or(&[], |bytes| &bytes[..]))?;
+        let bytes = value.as_deref().and_then(Value::as_bytes).map_or(&[][..], |bytes| &bytes[..]);
         self.json.push('{');
         self.key("@type");
         write_string(url, &mut self.json);
+        let Some(descriptor) = self.records.pool.get_message_by_name(any_name(url)) else {
+            self.key(opaque::BYTES);
+            write_string(&BASE64_STANDARD.encode(bytes), &mut self.json);
+            self.json.push('}');
+            return Ok(());
+        };
+        let has_fields =
+            form(&descriptor) == Form::Object && descriptor.full_name() != "google.protobuf.Empty";
+        let inner = self.decode(descriptor, bytes)?;
         if has_fields {
             self.depth += 1;
             self.fields(&inner)?;

@@ -8,7 +8,7 @@ use prost_reflect::{DynamicMessage, MessageDescriptor};
 use serde::de::value::{Error, StrDeserializer};
 use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 
-use super::{Fault, plain};
+use super::{ANY, Fault, opaque, plain};
 
 pub fn from_json(
     descriptor: MessageDescriptor,
@@ -17,15 +17,25 @@ pub fn from_json(
 ) -> Result<DynamicMessage, Fault> {
     let json =
         Json::parse(text, Dialect::Standard).map_err(|error| Fault::new(format!("the record is {error}")))?;
-    let json = if notation == Notation::Plain { plain::expand(&descriptor, &json)? } else { json };
+    let has_any = descriptor.parent_pool().get_message_by_name(ANY).is_some();
+    let json = if notation == Notation::Plain || has_any {
+        plain::expand(&descriptor, &json, notation)?
+    } else {
+        json
+    };
     let path = RefCell::new(Vec::new());
     let message = DynamicMessage::deserialize(descriptor, Input { json: &json, path: &path });
-    message.map_err(|error| {
+    let mut message = message.map_err(|error| {
         path.into_inner().into_iter().fold(Fault::new(error.to_string()), |fault, step| match step {
             Step::Key(key) => fault.in_field(&key),
             Step::Index(index) => fault.at(index),
         })
-    })
+    })?;
+    if has_any {
+        opaque::restore(&mut message)
+            .ok_or_else(|| Fault::new("an `Any` is malformed or nested too deeply"))?;
+    }
+    Ok(message)
 }
 
 enum Step {

@@ -4,6 +4,7 @@ mod decode;
 mod encode;
 pub mod indexes;
 mod layout;
+mod opaque;
 mod plain;
 mod pool;
 mod wire;

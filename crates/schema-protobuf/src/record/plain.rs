@@ -4,12 +4,12 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use klamm_schema::json::{Dialect, Json};
 use klamm_schema::value::time::{self, Temporal};
-use klamm_schema::value::{Field, Nesting, Shape, decimal};
+use klamm_schema::value::{Field, Nesting, Notation, Shape, decimal};
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage as _};
 
 use super::decode::{Form, form};
 use super::pool::declared_name;
-use super::{ANY, Fault, any_name};
+use super::{ANY, Fault, any_name, opaque};
 
 const DECIMAL: &str = "confluent.type.Decimal";
 const TEXT_DECIMAL: &str = "google.type.Decimal";
@@ -63,29 +63,48 @@ fn parts(name: &str, value: &Json) -> Result<Json, String> {
     Ok(Json::Object(members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()))
 }
 
-/// Converts the plain notation to Protobuf's JSON.
-pub fn expand(message: &MessageDescriptor, value: &Json) -> Result<Json, Fault> {
-    let Json::Object(object) = value else { return parts(message.full_name(), value).map_err(Fault::new) };
+/// Converts a notation to the JSON that prost-reflect reads.
+pub fn expand(message: &MessageDescriptor, value: &Json, notation: Notation) -> Result<Json, Fault> {
+    let Json::Object(object) = value else {
+        return if notation == Notation::Plain {
+            parts(message.full_name(), value).map_err(Fault::new)
+        } else {
+            Ok(value.clone())
+        };
+    };
     let url = object.get("@type").and_then(Json::as_str).filter(|_| message.full_name() == ANY);
+    if let (Some(url), Some(Json::String(bytes))) = (url, object.get(opaque::BYTES))
+        && object.iter().count() == 2
+    {
+        return opaque::placeholder(message.parent_pool(), url, bytes);
+    }
     let packed = url.and_then(|url| message.parent_pool().get_message_by_name(any_name(url)));
     let message = packed.as_ref().unwrap_or(message);
-    if form(message) != Form::Object {
+    let has_inner_any = packed.is_some() && message.full_name() == ANY;
+    if form(message) != Form::Object && !has_inner_any {
         return Ok(value.clone());
     }
     let member = |(name, value): (&str, &Json)| {
         let field = message.get_field_by_name(name).or_else(|| message.get_field_by_json_name(name));
-        let expanded = field.map_or_else(|| Ok(value.clone()), |field| expand_field(&field, value));
+        let expanded = match field {
+            Some(_) if has_inner_any => expand(message, value, notation),
+            Some(field) => expand_field(&field, value, notation),
+            None => Ok(value.clone()),
+        };
         Ok((name.to_owned(), expanded.map_err(|fault| fault.in_field(name))?))
     };
     object.iter().map(member).collect::<Result<_, _>>().map(Json::Object)
 }
 
-fn expand_field(field: &FieldDescriptor, value: &Json) -> Result<Json, Fault> {
+fn expand_field(field: &FieldDescriptor, value: &Json, notation: Notation) -> Result<Json, Fault> {
     match (field.kind(), value) {
         (Kind::Message(entry), Json::Object(entries)) if field.is_map() => {
             let item = entry.map_entry_value_field();
             let entries = entries.iter().map(|(key, value)| {
-                Ok((key.to_owned(), expand_field(&item, value).map_err(|fault| fault.in_field(key))?))
+                Ok((
+                    key.to_owned(),
+                    expand_field(&item, value, notation).map_err(|fault| fault.in_field(key))?,
+                ))
             });
             entries.collect::<Result<_, _>>().map(Json::Object)
         }
@@ -93,10 +112,10 @@ fn expand_field(field: &FieldDescriptor, value: &Json) -> Result<Json, Fault> {
             let items = items
                 .iter()
                 .enumerate()
-                .map(|(index, value)| expand(&item, value).map_err(|fault| fault.at(index)));
+                .map(|(index, value)| expand(&item, value, notation).map_err(|fault| fault.at(index)));
             items.collect::<Result<_, _>>().map(Json::Array)
         }
-        (Kind::Message(message), _) => expand(&message, value),
+        (Kind::Message(message), _) => expand(&message, value, notation),
         _ => Ok(value.clone()),
     }
 }

@@ -109,7 +109,27 @@ fn any_has_the_types_of_imported_files() {
     );
     let unknown = first(&delimited(1, &delimited(1, b"type.googleapis.com/p.X")));
     assert_eq!(schema.validate(&unknown), Ok(()));
-    assert_error(schema.decode(&unknown), "$.a[0]", "import its file");
+    assert_eq!(schema.encode(&schema.decode(&unknown).unwrap()).unwrap(), unknown);
+}
+
+#[test]
+fn an_unknown_any_hides_only_itself() {
+    let schema = schema("message M { int32 n = 1; map<string, google.protobuf.Any> a = 2; }");
+    let unknown = r#"{"@type":"a b/p.X","@bytes":"CP//Aw=="}"#;
+    let in_message = format!(r#"{{"@type":"t/p.M","n":2,"a":{{"k":{unknown}}}}}"#);
+    let in_any = format!(r#"{{"@type":"t/google.protobuf.Any","value":{unknown}}}"#);
+    for any in [unknown, &in_message, &in_any] {
+        assert_round_trip(&schema, &format!(r#"{{"n":1,"a":{{"k":{any}}}}}"#));
+    }
+    for wrong in [r#""t/p.X","@bytes":"?""#, r#""t/p.X","@bytes":"","n":1"#, r#""t/p.M","@bytes":"CA==""#] {
+        schema.encode(&format!(r#"{{"a":{{"k":{{"@type":{wrong}}}}}}}"#)).expect_err(wrong);
+    }
+}
+
+#[test]
+fn a_bare_cr_ends_a_comment_unless_lines_end_with_lf() {
+    assert_eq!(schema("// a\rmessage A {}\r// b\rmessage B {}\n").messages(), ["p.A", "p.B"]);
+    assert_eq!(schema("// a\rmessage A {}\nmessage B {}").messages(), ["p.B"]);
 }
 
 #[test]

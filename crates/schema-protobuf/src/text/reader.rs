@@ -13,6 +13,8 @@ pub struct Reader<'a> {
     text: &'a str,
     position: usize,
     depth: usize,
+    /// CR only in a file that has no other line breaks: to protoc, it is part of a comment.
+    line_end: char,
     /// Whether the file has declared an edition.
     pub is_edition: bool,
     /// Elements read so far, in this file and in those before it.
@@ -22,7 +24,8 @@ pub struct Reader<'a> {
 impl<'a> Reader<'a> {
     pub fn new(text: &'a str, elements: &'a mut usize) -> Self {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        Self { text, position: 0, depth: 0, is_edition: false, elements }
+        let line_end = if text.trim().contains('\n') || !text.trim().contains('\r') { '\n' } else { '\r' };
+        Self { text, position: 0, depth: 0, line_end, is_edition: false, elements }
     }
 
     pub fn rest(&self) -> &'a str {
@@ -31,8 +34,8 @@ impl<'a> Reader<'a> {
 
     pub fn error(&self, problem: impl Display) -> SchemaError {
         let before = &self.text[..self.position];
-        let line = before.matches('\n').count() + 1;
-        let column = before.chars().rev().take_while(|c| *c != '\n').count() + 1;
+        let line = before.matches(self.line_end).count() + 1;
+        let column = before.chars().rev().take_while(|c| *c != self.line_end).count() + 1;
         SchemaError::Invalid(format!("line {line}, column {column}: {problem}"))
     }
 
@@ -80,7 +83,7 @@ impl<'a> Reader<'a> {
     fn comment(&mut self) -> Result<()> {
         let rest = self.rest();
         self.position += if rest.starts_with("//") {
-            rest.find('\n').unwrap_or(rest.len())
+            rest.find(self.line_end).unwrap_or(rest.len())
         } else if let Some(inside) = rest.strip_prefix("/*") {
             inside.find("*/").ok_or_else(|| self.error("the comment has no end; add `*/`"))? + 4
         } else {
