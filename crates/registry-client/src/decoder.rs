@@ -162,7 +162,7 @@ impl Decoder {
                         guesses.unknown
                     )));
                 }
-                let schema = fetch(&self.client, id, entry.key().1.as_deref()).await;
+                let schema = Box::pin(fetch(&self.client, id, entry.key().1.as_deref())).await;
                 if let (
                     Some(unusable),
                     Err(error @ (Error::NotFound(_) | Error::Invalid(_) | Error::Denied(_))),

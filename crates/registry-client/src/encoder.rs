@@ -32,12 +32,18 @@ pub struct Target {
     pub validates: bool,
     /// True for the GUID in a header, false for the id in a prefix.
     pub uses_header: bool,
-    /// Full name of a Protobuf message. The default is the first of the schema.
+    /// Full name of the type, for its subject and as the Protobuf message. The default is the first of the schema.
     pub message: Option<String>,
     pub notation: Notation,
 }
 
 impl Target {
+    fn payload(&self, schema: &Schema, json: &str) -> Result<Vec<u8>, Error> {
+        schema
+            .encode(json, self.message.as_deref(), self.validates, self.notation)
+            .map_err(|error| mismatch(&error))
+    }
+
     /// The latest schema of the topic's subject, which has this format, in the plain notation.
     pub fn latest(topic: &str, part: Part, format: Format) -> Self {
         Self {
@@ -69,8 +75,15 @@ pub struct Encoder {
     target: Target,
     subject: String,
     given: Option<Schema>,
-    /// The schema as the registry has it, which is what consumers decode with.
-    chosen: Option<(SchemaId, Schema)>,
+    prepared: Option<Prepared>,
+}
+
+/// An encoder that needs the registry no more.
+pub struct Prepared {
+    pub id: SchemaId,
+    target: Target,
+    /// As the registry has it, which is what consumers decode with.
+    schema: Schema,
 }
 
 /// The part's name in subjects, properties and messages.
@@ -83,6 +96,15 @@ pub fn part_name(part: Part) -> &'static str {
 
 pub(super) fn topic_subject(topic: &str, part: Part) -> String {
     format!("{topic}-{}", part_name(part))
+}
+
+/// `None` if the strategy needs the name of the type.
+pub(super) fn subject(topic: &str, part: Part, strategy: Strategy, name: Option<&str>) -> Option<String> {
+    Some(match strategy {
+        Strategy::TopicName => topic_subject(topic, part),
+        Strategy::RecordName => name?.to_owned(),
+        Strategy::TopicRecordName => format!("{topic}-{}", name?),
+    })
 }
 
 fn check_format(schema: &Schema, format: Format) -> Result<(), Error> {
@@ -99,8 +121,23 @@ fn mismatch(error: &RecordError) -> Error {
     Error::Invalid(format!("it does not match the schema: {error}"))
 }
 
+impl Prepared {
+    pub fn encode(&self, json: &str) -> Result<Encoded, Error> {
+        let Self { id, target: Target { format, uses_header, .. }, ref schema } = *self;
+        let payload = self.target.payload(schema, json)?;
+        if format == Format::Avro && json.trim() == "null" {
+            return Ok(Encoded::default());
+        }
+        if !uses_header {
+            return Ok(Encoded { bytes: Some(id.prefix(&payload)), header: None });
+        }
+        let (indexes, rest) = schema.parsed.split_indexes(&payload).map_err(|error| mismatch(&error))?;
+        Ok(Encoded { bytes: Some(rest.to_vec()), header: Some(id.prefix(indexes)) })
+    }
+}
+
 impl Encoder {
-    /// Without a `given` schema, the choice must be one of the registry's, and the subject that of the topic.
+    /// Without a `given` schema, the choice must be one of the registry's.
     pub fn new(client: Arc<Client>, mut target: Target, given: Option<Schema>) -> Result<Self, Error> {
         given.iter().try_for_each(|schema| check_format(schema, target.format))?;
         let name = || target.message.clone().or_else(|| given.as_ref()?.parsed.name());
@@ -111,44 +148,30 @@ impl Encoder {
                 part_name(target.part)
             ))
         };
-        let subject = match target.strategy {
-            Strategy::TopicName => topic_subject(&target.topic, target.part),
-            Strategy::RecordName => name().ok_or_else(unnamed)?,
-            Strategy::TopicRecordName => format!("{}-{}", target.topic, name().ok_or_else(unnamed)?),
-        };
+        let subject =
+            subject(&target.topic, target.part, target.strategy, name().as_deref()).ok_or_else(unnamed)?;
         // The message may be at another place in the chosen schema.
         if target.format == Format::Protobuf {
             target.message = name();
         }
-        Ok(Self { client, target, subject, given, chosen: None })
+        Ok(Self { client, target, subject, given, prepared: None })
     }
 
     pub async fn encode(&mut self, json: &str) -> Result<Encoded, Error> {
-        let Target { format, choice, validates, uses_header, notation, ref message, .. } = self.target;
-        let encode = |schema: &Schema| {
-            schema.encode(json, message.as_deref(), validates, notation).map_err(|error| mismatch(&error))
-        };
-        let (id, schema) = match self.chosen.take() {
-            Some(chosen) => self.chosen.insert(chosen),
-            None => {
-                // A first record that is wrong must not leave a version behind.
-                self.given
-                    .iter()
-                    .filter(|_| choice == Choice::Register)
-                    .try_for_each(|given| encode(given).map(drop))?;
-                let chosen = self.choose().await?;
-                self.chosen.insert(chosen)
-            }
-        };
-        let payload = encode(schema)?;
-        if format == Format::Avro && json.trim() == "null" {
-            return Ok(Encoded::default());
+        if let Some(prepared) = &self.prepared {
+            return prepared.encode(json);
         }
-        if !uses_header {
-            return Ok(Encoded { bytes: Some(id.prefix(&payload)), header: None });
+        // A first record that is wrong must not leave a version behind.
+        if let (Some(given), Choice::Register) = (&self.given, self.target.choice) {
+            self.target.payload(given, json)?;
         }
-        let (indexes, rest) = schema.parsed.split_indexes(&payload).map_err(|error| mismatch(&error))?;
-        Ok(Encoded { bytes: Some(rest.to_vec()), header: Some(id.prefix(indexes)) })
+        let prepared = self.prepare().await?;
+        self.prepared.insert(prepared).encode(json)
+    }
+
+    pub async fn prepare(&self) -> Result<Prepared, Error> {
+        let (id, schema) = self.choose().await?;
+        Ok(Prepared { id, target: self.target.clone(), schema })
     }
 
     async fn choose(&self) -> Result<(SchemaId, Schema), Error> {

@@ -1,14 +1,18 @@
 //! Client of any schema registry with Confluent's REST API, and records in Confluent's wire format.
 //!
 //! A [`Decoder`] turns keys and values into JSON, and an [`Encoder`] does the reverse. Both fetch what they need
-//! through a [`Client`].
+//! through a [`Client`]. A [`Deserializer`] reads records that may have no schema, [`Client::select`] finds the schema
+//! to write with, and a [`Scalar`] is a type that the user chooses instead.
 
 mod decoder;
+mod deserializer;
 mod encoder;
 mod history;
 mod http;
 mod options;
+mod scalar;
 mod schema;
+mod selection;
 mod settings;
 #[cfg(any(test, feature = "test-util"))]
 pub mod testing;
@@ -18,14 +22,17 @@ mod tests;
 use std::io;
 
 pub use decoder::{ByWriter, Decoded, Decoder, Source, Writer};
-pub use encoder::{Choice, Encoded, Encoder, Target, part_name};
+pub use deserializer::{Deserialized, Deserializer, as_text, schema_header, stored};
+pub use encoder::{Choice, Encoded, Encoder, Prepared, Target, part_name};
 pub use history::History;
 pub use http::{Client, InProcess};
 use klamm_client::failure::Failure;
 use klamm_registry::SchemaId;
 pub use klamm_schema::value::Notation;
 pub use options::RegistryOptions;
+pub use scalar::Scalar;
 pub use schema::{Definition, Format, Reference, Schema};
+pub use selection::{Recent, Selection, Wanted, recent};
 pub use settings::Settings;
 
 /// Why a record is not encoded or decoded. The texts name the cause and the fix.

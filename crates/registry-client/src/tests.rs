@@ -8,6 +8,7 @@ use super::testing::Mock;
 use super::*;
 use klamm_client::client_config::from_pairs;
 use klamm_http_client::testing::{Identity, Server, response};
+use klamm_protocol::batch::{BatchBuilder, BatchView};
 use klamm_registry::{Part, Strategy};
 
 const SOURCE: Source<'static> =
@@ -176,4 +177,37 @@ async fn a_header_holds_no_part_of_the_payload() {
         matches!(&decoded, Err(Error::Invalid(text)) if text.contains("__value_schema_id")),
         "{decoded:?}"
     );
+}
+
+#[tokio::test]
+async fn a_writer_takes_the_type_of_the_newest_record_under_any_strategy() {
+    let file = json!({"schemaType": "PROTOBUF", "schema": "package p; message A {} message B {}"});
+    let (a, b) = (&b"\0\0\0\0\x01\0"[..], &b"\0\0\0\0\x01\x02\x02"[..]);
+    for (subject, name, values, expected) in [
+        ("t-value", None, &[&b"text"[..], b][..], Some((Some(b), false))),
+        ("t-value", None, &[b, a], Some((Some(b), true))),
+        ("t-value", None, &[b"text"], Some((Some(a), true))),
+        ("t-value", Some(".p.A"), &[b], Some((Some(a), false))),
+        ("t-value", Some("B"), &[b], None),
+        ("t-p.B", None, &[b], Some((Some(b), false))),
+        ("p.B", None, &[b], Some((Some(b), false))),
+        ("other", None, &[b], Some((None, true))),
+        ("other", None, &[b"text"], Some((None, false))),
+    ] {
+        let mock = Mock::start().await;
+        mock.register(subject, &file);
+        let batch =
+            values.iter().fold(BatchBuilder::new(), |batch, value| batch.record(0, None, Some(value)));
+        let batch = BatchView::first(&batch.build()).expect("a batch");
+        let recent = Box::pin(std::future::ready(batch.records().expect("records").flatten().collect()));
+        let (client, wanted) =
+            (mock.client(&[]).await, Wanted { name: name.map(str::to_owned), strategy: None });
+        let (selection, mut bytes) = (client.select("t", Part::Value, &wanted, recent).await.ok(), None);
+        if let Some(Selection { found: Some((target, _)), .. }) = &selection {
+            let mut encoder = Encoder::new(client, target.clone(), None).expect("an encoder");
+            bytes = encoder.encode("{}").await.expect("a record").bytes;
+        }
+        let actual = selection.map(|selection| (bytes.as_deref(), selection.doubt.is_some()));
+        assert_eq!(actual, expected, "{subject} {name:?} {values:?}");
+    }
 }

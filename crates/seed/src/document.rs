@@ -7,6 +7,7 @@ use std::path::Path;
 
 use saphyr::Scalar;
 
+use super::encoding::Encoding;
 use super::limits::Config;
 use super::schemas::{Subject, subject};
 use super::source::{Source, cannot_read};
@@ -18,7 +19,8 @@ use klamm_client::failure::Failure;
 use klamm_security::acl::AclParts;
 use klamm_security::grants::Grant;
 
-const TOPIC_KEYS: &str = "partitions, replication_factor, config, load_config, partitioner, records";
+const TOPIC_KEYS: &str = "partitions, replication_factor, config, load_config, partitioner, records, key_encoding, \
+                          value_encoding, key_type, value_type";
 
 /// Contents of a cluster.
 #[derive(Debug, Default)]
@@ -42,6 +44,9 @@ pub(super) struct TopicSeed<'a> {
     pub(super) load_config: Config,
     pub(super) partitioner: Partitioner,
     pub(super) source: Option<Source<'a>>,
+    /// Of keys and of values, with the names of their types in the registry.
+    pub(super) encodings: [Option<Encoding>; 2],
+    pub(super) types: [Option<&'a str>; 2],
 }
 
 /// An offset that a group commits.
@@ -169,6 +174,8 @@ fn topic<'a>(name: &'a str, node: Node<'a>, folder: &Path) -> Result<TopicSeed<'
         load_config: Config::new(),
         partitioner: Partitioner::Murmur2,
         source: None,
+        encodings: [None; 2],
+        types: [None; 2],
     };
     if !node.is_map() && !node.is_null() {
         topic.partitions = Some(positive(node, "a topic must be a partition count or a map")?);
@@ -192,8 +199,24 @@ fn topic<'a>(name: &'a str, node: Node<'a>, folder: &Path) -> Result<TopicSeed<'
                     }
                 }
             }
+            "key_encoding" | "value_encoding" if name != klamm_registry::TOPIC => {
+                topic.encodings[usize::from(key == "value_encoding")] = Some(match value.text(key)? {
+                    "schema" => Encoding::Schema,
+                    other => Encoding::Scalar(
+                        other.parse().map_err(|known| value.at(format!("{key}: {known}, schema")))?,
+                    ),
+                });
+            }
+            "key_type" | "value_type" => {
+                topic.types[usize::from(key == "value_type")] = Some(value.text(key)?)
+            }
             "records" => topic.source = Some(source(value, folder)?),
             _ => return Err(unknown(value, key, TOPIC_KEYS)),
+        }
+    }
+    for (side, part) in ["key", "value"].into_iter().enumerate() {
+        if topic.types[side].is_some() && topic.encodings[side] != Some(Encoding::Schema) {
+            return Err(node.at(format!("{part}_type needs {part}_encoding: schema")));
         }
     }
     Ok(topic)

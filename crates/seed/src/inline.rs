@@ -3,18 +3,30 @@
 use saphyr::Scalar;
 use serde_json::value::RawValue;
 
+use super::encoding::{Serializer, Serializers};
 use super::record::Record;
 use super::yaml::Node;
 
 use klamm_base::types::TimestampMs;
 
 /// Parses a record. Relative times count from `now_ms`.
-pub(super) fn record(node: Node<'_>, now_ms: TimestampMs) -> Result<Record, String> {
+pub(super) fn record(
+    node: Node<'_>,
+    now_ms: TimestampMs,
+    serializers: &Serializers,
+) -> Result<Record, String> {
     if !node.is_map() {
         return Err(node.at("a record must be a map, as in { value: … }"));
     }
     let mut json = String::new();
     object(node, &mut json, |name, field, json| match (name, field.integer()) {
+        // An encoding says what a number means.
+        ("key" | "value", _)
+            if is_ambiguous(field)
+                && !matches!(serializers.0[usize::from(name == "value")], Serializer::AsTyped(_)) =>
+        {
+            value(field, json)
+        }
         ("key" | "value", _) => key_or_value(field, json),
         ("headers", _) => headers(field, json),
         ("partition" | "time", Some(number)) => {
@@ -23,7 +35,7 @@ pub(super) fn record(node: Node<'_>, now_ms: TimestampMs) -> Result<Record, Stri
         }
         _ => value(field, json),
     })?;
-    Record::from_json(&json, now_ms).map_err(|problem| node.at(problem))
+    Record::encoded(&json, now_ms, serializers).map_err(|problem| node.at(problem))
 }
 
 /// True for a scalar that YAML reads as a number or a boolean.

@@ -6,7 +6,7 @@
 pub(crate) mod access;
 mod commits;
 mod document;
-
+mod encoding;
 mod inline;
 pub mod limits;
 mod plan;
@@ -27,6 +27,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use document::Contents;
+use encoding::{AS_TYPED, Serializers};
 use klamm_base::clock::Clock;
 use klamm_base::types::TimestampMs;
 use klamm_client::client_config::ClientConfig;
@@ -83,11 +84,21 @@ async fn apply<'a>(
     warnings: &mut Vec<String>,
 ) -> Result<String, Failure> {
     let users = access::plan(cluster, contents).await?;
+    let described = contents.topics.iter().zip(topics::describe_all(cluster, &contents.topics).await?);
+    // The other topics are encoded with the schemas.
+    let (first, rest): (Vec<_>, Vec<_>) = described.partition(|(seed, _)| seed.name == SCHEMAS_TOPIC);
+    let mut serializers = Vec::new();
     let mut plans = Vec::new();
-    for (seed, found) in contents.topics.iter().zip(topics::describe_all(cluster, &contents.topics).await?) {
-        plans.push(TopicPlan::new(cluster, seed, found, now_ms, warnings).await?);
+    for (seed, found) in first {
+        plans.push(TopicPlan::new(cluster, seed, &AS_TYPED, found, now_ms, warnings).await?);
     }
     let schemas = SchemaPlan::new(cluster, contents, &plans, now_ms, warnings).await?;
+    for (seed, _) in &rest {
+        serializers.push(Serializers::new(seed, &contents.subjects, &schemas.registry).await?);
+    }
+    for ((seed, found), serializers) in rest.into_iter().zip(&serializers) {
+        plans.push(TopicPlan::new(cluster, seed, serializers, found, now_ms, warnings).await?);
+    }
     let commits = commits::plan(cluster, contents, &plans, warnings).await?;
 
     let new: Vec<_> = plans.iter().filter(|plan| plan.is_new).map(|plan| plan.seed).collect();
@@ -99,6 +110,7 @@ async fn apply<'a>(
         written += write_topic(cluster, plan, &created, now_ms, warnings).await?;
     }
     schemas.write(cluster).await.map_err(|failure| incomplete("schemas: ", &failure))?;
+    schemas.check_encoded(cluster, &rest).await.map_err(|failure| incomplete("schemas: ", &failure))?;
     for plan in rest {
         written += write_topic(cluster, plan, &created, now_ms, warnings).await?;
     }
@@ -142,7 +154,9 @@ async fn write_topic(
         let found = topics::wait_for(cluster, name).await.map_err(of_topic)?;
         // Another client has created it meanwhile.
         if !created.contains(name) {
-            plan = TopicPlan::new(cluster, plan.seed, found, now_ms, warnings).await.map_err(of_topic)?;
+            plan = TopicPlan::new(cluster, plan.seed, plan.serializers, found, now_ms, warnings)
+                .await
+                .map_err(of_topic)?;
         }
     }
     plan.write(cluster, warnings).await.map_err(of_topic)

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::document::TopicSeed;
+use super::encoding::Serializers;
 use super::limits::{Config, Limits};
 use super::progress::{self, Progress};
 use super::source::{Records, Source};
@@ -25,6 +26,7 @@ const BACKOFF: Duration = Duration::from_millis(100);
 /// The writes to one topic.
 pub(super) struct TopicPlan<'a> {
     pub(super) seed: &'a TopicSeed<'a>,
+    pub(super) serializers: &'a Serializers,
     pub(super) is_new: bool,
     /// True if the topic already begins with all records of the file.
     pub(super) is_complete: bool,
@@ -49,6 +51,8 @@ struct Survey {
     has_records: bool,
     lacks_partition: bool,
     has_times: bool,
+    /// Warnings about the first key and the first value that ignore their schema.
+    unused_schemas: [Option<String>; 2],
 }
 
 impl<'a> TopicPlan<'a> {
@@ -56,6 +60,7 @@ impl<'a> TopicPlan<'a> {
     pub(super) async fn new(
         cluster: &Arc<Cluster>,
         seed: &'a TopicSeed<'a>,
+        serializers: &'a Serializers,
         found: Description,
         now_ms: TimestampMs,
         warnings: &mut Vec<String>,
@@ -67,6 +72,7 @@ impl<'a> TopicPlan<'a> {
         let wanted = if is_loading { topics::loading_config(seed) } else { seed.config.clone() };
         let mut plan = Self {
             seed,
+            serializers,
             is_new: found.is_new,
             is_complete: false,
             partitions: found.partitions,
@@ -107,6 +113,7 @@ impl<'a> TopicPlan<'a> {
         }
         if plan.written.is_some() {
             survey.refusal.map_or(Ok(()), Err)?;
+            warnings.extend(survey.unused_schemas.into_iter().flatten());
             if survey.has_times && plan.limits.uses_append_time {
                 warnings.push(format!(
                     "topic {name} has LogAppendTime, which replaces the times of the file: to keep them, set \
@@ -125,13 +132,21 @@ impl<'a> TopicPlan<'a> {
     fn survey(&mut self, source: &Source<'_>) -> Result<Survey, Failure> {
         let (mut survey, mut placer) = (Survey::default(), self.placer());
         let mut hasher = DefaultHasher::new();
-        for record in source.records(self.now_ms)? {
+        for record in source.records(self.now_ms, self.serializers)? {
             let (line, record) = record?;
             let placed = placer.place(&record).map(|partition| {
                 self.counts[index(partition)] += 1;
                 partition.hash(&mut hasher);
             });
             progress::hash(&record, &mut hasher);
+            for (side, first) in
+                survey.unused_schemas.iter_mut().enumerate().filter(|(_, first)| first.is_none())
+            {
+                *first = self
+                    .serializers
+                    .unused_schema(side, &record)
+                    .map(|text| source.at(line, text).to_string());
+            }
             survey.has_records = true;
             survey.lacks_partition |= placed.is_err();
             survey.has_times |= record.timestamp.is_some();
@@ -186,9 +201,12 @@ impl<'a> TopicPlan<'a> {
     }
 
     /// The records of the file, each with the index of its partition.
-    fn placed<'s>(&self, source: &'s Source<'s>) -> Result<Records<'s, usize>, Failure> {
+    fn placed<'s>(&self, source: &'s Source<'s>) -> Result<Records<'s, usize>, Failure>
+    where
+        'a: 's,
+    {
         let mut placer = self.placer();
-        Ok(Box::new(source.records(self.now_ms)?.map(move |record| {
+        Ok(Box::new(source.records(self.now_ms, self.serializers)?.map(move |record| {
             let (line, record) = record?;
             let partition = placer.place(&record).map_err(|problem| source.at(line, problem))?;
             Ok((index(partition), record))

@@ -11,6 +11,7 @@ use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 
+use super::encoding::{AS_TYPED, Serializer, Serializers};
 use klamm_base::types::TimestampMs;
 use klamm_base::types::datetime::{parse_date_time, parse_duration_ms};
 use klamm_protocol::batch::RecordView;
@@ -92,6 +93,14 @@ impl Record {
     /// # Errors
     /// The problem and its fix.
     pub fn from_json(text: &str, now_ms: TimestampMs) -> Result<Self, String> {
+        Self::encoded(text, now_ms, &AS_TYPED)
+    }
+
+    pub(super) fn encoded(
+        text: &str,
+        now_ms: TimestampMs,
+        Serializers([keys, values]): &Serializers,
+    ) -> Result<Self, String> {
         // serde would read an array as the fields in their order.
         if !text.trim_start().starts_with('{') {
             return Err(
@@ -120,8 +129,8 @@ impl Record {
                 .ok_or("partition must be a non-negative integer")
         });
         Ok(Self {
-            key: key.map_or(Ok(None), bytes)?,
-            value: value.or(payload).map_or(Ok(None), bytes)?,
+            key: key.map_or(Ok(None), |raw| encode(raw, keys, "key"))?,
+            value: value.or(payload).map_or(Ok(None), |raw| encode(raw, values, "value"))?,
             headers: headers.map_or(Ok(Vec::new()), parse_headers)?,
             partition: partition.transpose()?,
             timestamp: time.or(ts).map(|raw| timestamp(raw, now_ms)).transpose()?,
@@ -144,6 +153,23 @@ impl Record {
 
 fn parse<'a, T: Deserialize<'a>>(raw: &'a RawValue) -> Option<T> {
     serde_json::from_str(raw.get()).ok()
+}
+
+/// Null and `base64` bypass the serializer.
+fn encode(raw: &RawValue, serializer: &Serializer, part: &str) -> Result<Option<Bytes>, String> {
+    let Some(typed) = bytes(raw)? else { return Ok(None) };
+    let encoded = match serializer {
+        Serializer::AsTyped(_) => return Ok(Some(typed)),
+        _ if matches!(parse(raw), Some(Encoded::Base64(_))) => return Ok(Some(typed)),
+        Serializer::Scalar(scalar) => {
+            scalar.read(&String::from_utf8_lossy(&typed)).map(Some).map_err(str::to_owned)
+        }
+        Serializer::Schema(prepared) => {
+            let json = if let Some(Encoded::Json(inner)) = parse(raw) { inner } else { raw };
+            prepared.encode(json.get()).map(|encoded| encoded.bytes).map_err(|error| error.to_string())
+        }
+    };
+    Ok(encoded.map_err(|problem| format!("{part}: {problem}"))?.map(Bytes::from))
 }
 
 /// Bytes of a key, value or header: a string's text, the content of an [`Encoded`], or else the compact JSON.

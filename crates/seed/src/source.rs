@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::{Path, PathBuf};
 
+use super::encoding::Serializers;
 use super::inline;
 use super::record::Record;
 use super::yaml::Node;
@@ -25,13 +26,15 @@ pub(super) enum Source<'a> {
 
 impl Source<'_> {
     /// Parses the records in their order, each with its line. Relative times count from `now_ms`.
-    pub(super) fn records(&self, now_ms: TimestampMs) -> Result<Records<'_, u64>, Failure> {
+    pub(super) fn records<'s>(
+        &'s self,
+        now_ms: TimestampMs,
+        serializers: &'s Serializers,
+    ) -> Result<Records<'s, u64>, Failure> {
         Ok(match self {
-            Self::List(list) => {
-                Box::new(list.items().into_iter().flatten().map(move |node| {
-                    Ok((node.line(), inline::record(node, now_ms).map_err(Failure::Failed)?))
-                }))
-            }
+            Self::List(list) => Box::new(list.items().into_iter().flatten().map(move |node| {
+                Ok((node.line(), inline::record(node, now_ms, serializers).map_err(Failure::Failed)?))
+            })),
             Self::File(path) => {
                 let file = File::open(path).map_err(|error| cannot_read(path, &error))?;
                 let (mut reader, mut buffer, mut number) = (BufReader::new(file), Vec::new(), 0);
@@ -40,7 +43,7 @@ impl Source<'_> {
                         number += 1;
                         match next_line(&mut reader, &mut buffer).transpose()? {
                             Ok("") => {}
-                            line => break line.and_then(|line| Record::from_json(line, now_ms)),
+                            line => break line.and_then(|line| Record::encoded(line, now_ms, serializers)),
                         }
                     };
                     Some(record.map(|record| (number, record)).map_err(|problem| self.at(number, problem)))

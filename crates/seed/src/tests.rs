@@ -6,6 +6,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::document::{self, Position};
+use super::encoding::AS_TYPED;
 use super::limits::{Config, Limits};
 use super::record::{Line, Record};
 use super::source::Source;
@@ -41,7 +42,7 @@ fn records(text: &str) -> Result<Vec<Record>, String> {
     for source in
         document::contents(&tree, Path::new("."))?.topics.iter().filter_map(|topic| topic.source.as_ref())
     {
-        for record in source.records(NOW_MS).map_err(|failure| failure.to_string())? {
+        for record in source.records(NOW_MS, &AS_TYPED).map_err(|failure| failure.to_string())? {
             records.push(record.map_err(|failure| failure.to_string())?.1);
         }
     }
@@ -206,7 +207,7 @@ fn errors_in_a_file_of_records_name_its_line() {
     std::fs::write(file.path(), b"\xef\xbb\xbf{\"value\":\"a\"}\r\n\n{\"value\":}\n[\"k\"]\n\"\xff\"")
         .expect("a file");
     let source = Source::File(file.path().to_owned());
-    let lines: Vec<_> = source.records(NOW_MS).expect("a file").collect();
+    let lines: Vec<_> = source.records(NOW_MS, &AS_TYPED).expect("a file").collect();
     assert!(lines[0].is_ok() && lines.len() == 4);
     for (line, expected) in lines[1..].iter().zip([
         "line 3: invalid JSON record: expected value",

@@ -12,10 +12,9 @@ use serde_json::{Value, json};
 use crate::error::Error;
 use crate::table::hex;
 use klamm_protocol::batch::RecordView;
+use klamm_registry_client::as_text;
 use klamm_schema::value::connect::Envelope;
 
-/// Declared type of the columns that hold JSON. It has numeric affinity, so a number is stored and compared as one.
-const JSON_TYPE: &str = "JSON";
 /// `SQLITE_JSON_MAX_DEPTH`: SQLite calls deeper JSON malformed.
 const JSON_DEPTH_MAX: usize = 1_000;
 
@@ -48,28 +47,24 @@ impl Column {
         Self::RawValue,
     ];
 
-    fn name_and_type(self) -> (&'static str, &'static str) {
+    pub fn name(self) -> &'static str {
         match self {
-            Self::Partition => ("partition", "INTEGER"),
-            Self::Offset => ("offset", "INTEGER"),
-            Self::Timestamp => ("timestamp", "INTEGER"),
-            Self::Key => ("key", "TEXT"),
-            Self::Value => ("value", JSON_TYPE),
-            Self::Headers => ("headers", JSON_TYPE),
-            Self::ValueText => ("value_text", "TEXT"),
-            Self::RawKey => ("raw_key", "BLOB"),
-            Self::RawValue => ("raw_value", "BLOB"),
-            Self::Fields => ("fields", "TEXT"),
+            Self::Partition => "partition",
+            Self::Offset => "offset",
+            Self::Timestamp => "timestamp",
+            Self::Key => "key",
+            Self::Value => "value",
+            Self::Headers => "headers",
+            Self::ValueText => "value_text",
+            Self::RawKey => "raw_key",
+            Self::RawValue => "raw_value",
+            Self::Fields => "fields",
         }
     }
 
-    pub fn name(self) -> &'static str {
-        self.name_and_type().0
-    }
-
+    /// A value that is a number is stored as one. Any other affinity would keep joins from using indexes on expressions.
     pub fn definition(self) -> String {
-        let (name, declared) = self.name_and_type();
-        format!("\"{name}\" {declared}")
+        format!("\"{}\" {}", self.name(), if self == Self::Value { "NUMERIC" } else { "" })
     }
 
     /// True for a column that `*` leaves out, so that it does not show a record three times.
@@ -98,11 +93,6 @@ pub(crate) fn valid_json(text: &str) -> Option<Cow<'_, str>> {
         string => string.to_owned(),
     });
     is_json(&standard).then_some(standard)
-}
-
-/// SQLite's functions take NUL for the end of a text, and serialized integers are often valid UTF-8.
-pub(crate) fn as_text(bytes: &[u8]) -> Option<&str> {
-    str::from_utf8(bytes).ok().filter(|_| !bytes.contains(&0))
 }
 
 /// True if SQLite's JSON functions accept the text, and it is standard JSON.

@@ -5,6 +5,7 @@ use std::io::{self, BufWriter, Stdout, Write as _};
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use crate::contents::Deserializers;
 use crate::engine::{Job, Sink};
 use crate::error::Error;
 use crate::output::{Format, Writer, printable};
@@ -16,7 +17,7 @@ use klamm_base::clock::Clock;
 use klamm_base::types::{TimestampMs, datetime};
 use klamm_client::failure::Failure;
 use klamm_command::{Connect, Output, Run, Subcommand, size};
-use klamm_registry_client::RegistryOptions;
+use klamm_registry_client::{RegistryOptions, Scalar};
 
 const NAME: &str = "sql";
 /// Exit code after a result for which some keys or values could not be decoded.
@@ -56,6 +57,12 @@ struct Options {
     connect: Connect,
     #[command(flatten)]
     registry: RegistryOptions,
+    /// Type of the keys of one topic or of all: text, hex, int16, int32, int64, float, double or uuid; repeatable
+    #[arg(long, value_name = "[TOPIC=]TYPE", value_parser = deserializer)]
+    key_deserializer: Vec<(Option<String>, Scalar)>,
+    /// Type of the values, likewise
+    #[arg(long, value_name = "[TOPIC=]TYPE", value_parser = deserializer)]
+    value_deserializer: Vec<(Option<String>, Scalar)>,
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Table)]
     format: Format,
@@ -80,6 +87,11 @@ struct Options {
     /// Fail if the temporary files in $TMPDIR grow larger
     #[arg(long, value_name = "SIZE", default_value = "8G", value_parser = size)]
     max_temp_bytes: u64,
+}
+
+fn deserializer(text: &str) -> Result<(Option<String>, Scalar), String> {
+    let (topic, name) = text.split_once('=').map_or((None, text), |(topic, name)| (Some(topic), name));
+    Ok((topic.map(str::to_owned), name.parse()?))
 }
 
 fn since(text: &str) -> Result<TimestampMs, String> {
@@ -120,7 +132,9 @@ impl Options {
             partitions: self.partition,
             bytes: self.max_bytes.unwrap_or(u64::MAX),
         };
-        let job = Job { cluster: self.connect.open().await?, registry, sql: self.query, range };
+        let deserializers = Deserializers([self.key_deserializer, self.value_deserializer]);
+        let job =
+            Job { cluster: self.connect.open().await?, registry, deserializers, sql: self.query, range };
         let (limits, format) = (Limits { memory: self.max_memory, space: self.max_temp_bytes }, self.format);
         let inputs = supervisor::alone(limits, self.timeout, async move |context| {
             let mut printer = Printer(Writer::new(format, BufWriter::new(io::stdout())));
@@ -137,12 +151,17 @@ impl Options {
             })
         })?;
         let mut lines: Vec<_> = inputs.iter().map(Input::summary).collect();
-        lines.extend(inputs.iter().flat_map(Input::warnings).map(|warning| format!("Warning: {warning}")));
+        lines.extend(inputs.iter().flat_map(Input::warnings).map(|warning| {
+            // The console shows the same warnings beside its own controls.
+            let warning = warning.replace("the key deserializer", "--key-deserializer");
+            format!("Warning: {}", warning.replace("the value deserializer", "--value-deserializer"))
+        }));
         let is_refused = !self.allow_undecoded && inputs.iter().any(|input| input.undecoded > 0);
         if is_refused {
             let registry = if has_registry { "" } else { "add --schema-registry URL, " };
             lines.push(format!(
-                "The result may be wrong: {registry}use raw_key and raw_value, or accept it with --allow-undecoded"
+                "The result may be wrong: {registry}choose a --key-deserializer or --value-deserializer, \
+                 use raw_key and raw_value, or accept it with --allow-undecoded"
             ));
         }
         for line in lines {

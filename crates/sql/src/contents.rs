@@ -1,4 +1,4 @@
-//! Decodes the keys or the values of a topic, with a registry if there is one.
+//! The keys or the values of a topic as JSON, with the types that their schemas or deserializers declare.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,13 +6,72 @@ use std::sync::Arc;
 
 use serde::de::IgnoredAny;
 
-use crate::columns::{as_text, payload};
+use crate::columns::payload;
 use crate::error::Error;
 use klamm_protocol::batch::RecordView;
-use klamm_registry::{Part, SchemaId, Strategy};
-use klamm_registry_client::{ByWriter, Client, Decoder, Format, History, Notation, Source};
+use klamm_registry::Part;
+use klamm_registry_client::{
+    ByWriter, Client, Decoder, Deserialized, Deserializer, Format, History, Notation, Scalar, as_text, stored,
+};
 use klamm_schema::value::connect::Envelope;
 use klamm_schema::value::{Envelopes, Reading, Shape};
+
+/// The deserializers that the user has chosen for keys and for values, each for one topic or for all others.
+#[derive(Clone, Debug, Default)]
+pub struct Deserializers(pub [Vec<(Option<String>, Scalar)>; 2]);
+
+impl Deserializers {
+    pub(crate) fn of(&self, topic: &str) -> [Option<Scalar>; 2] {
+        self.0.each_ref().map(|chosen| {
+            let find = |wanted| chosen.iter().find(|(topic, _)| topic.as_deref() == wanted);
+            find(Some(topic)).or_else(|| find(None)).map(|(_, scalar)| *scalar)
+        })
+    }
+
+    /// Refuses a choice that would be ignored.
+    pub(crate) fn check(&self, is_read: impl Fn(&str) -> bool) -> Result<(), Error> {
+        for chosen in &self.0 {
+            let mut topics = BTreeSet::new();
+            for (topic, _) in chosen {
+                if let Some(topic) = topic.as_ref().filter(|topic| !is_read(topic)) {
+                    return Err(Error::Failed(format!(
+                        "topic {topic} has a deserializer, but is not in the query"
+                    )));
+                }
+                if !topics.insert(topic) {
+                    return Err(Error::Failed(
+                        "a topic has two deserializers: give each as TOPIC=TYPE".to_owned(),
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn shape_of(scalar: Scalar) -> Shape {
+    match scalar {
+        Scalar::Text => Shape::Any,
+        Scalar::Hex | Scalar::Uuid => Shape::TEXT,
+        Scalar::Int16 | Scalar::Int32 | Scalar::Int64 => Shape::Integer,
+        Scalar::Float | Scalar::Double => Shape::Float,
+    }
+}
+
+fn as_chosen(scalar: Scalar, bytes: &[u8]) -> Option<Content<'_>> {
+    if scalar == Scalar::Text {
+        return as_text(bytes).map(Content::Text);
+    }
+    let text = scalar.show(bytes)?;
+    let json = match &*text {
+        _ if matches!(scalar, Scalar::Hex | Scalar::Uuid) => format!("\"{text}\""),
+        // As SQLite has them.
+        "NaN" => "null".to_owned(),
+        "inf" | "-inf" => text.replace("inf", "9e999"),
+        _ => text,
+    };
+    Some(Content::Decoded(json, None))
+}
 
 /// A key or value that is not null.
 #[derive(Debug)]
@@ -24,7 +83,8 @@ pub(crate) enum Content<'a> {
     Undecoded {
         bytes: &'a [u8],
         reason: Cow<'static, str>,
-        may_have_schema: bool,
+        /// True if neither a schema nor the user says what it is.
+        is_untyped: bool,
     },
 }
 
@@ -63,7 +123,8 @@ pub(crate) struct Contents {
     topic: String,
     part: Part,
     reading: Reading,
-    registry: Option<(Decoder, History)>,
+    pub chosen: Option<Scalar>,
+    deserializer: Deserializer,
     keys: ByWriter<Option<Shape>>,
     envelopes: Envelopes,
     has_text: bool,
@@ -74,13 +135,22 @@ fn unavailable(error: klamm_registry_client::Error) -> Error {
 }
 
 impl Contents {
-    pub fn new(registry: Option<Arc<Client>>, topic: &str, part: Part, reading: Reading) -> Self {
+    pub fn new(
+        registry: Option<Arc<Client>>,
+        topic: &str,
+        part: Part,
+        reading: Reading,
+        chosen: Option<Scalar>,
+    ) -> Self {
         Self {
             topic: topic.to_owned(),
             part,
             reading,
-            registry: registry
-                .map(|client| (Decoder::guessing(Arc::clone(&client)), History::new(client, topic, reading))),
+            chosen,
+            deserializer: Deserializer {
+                decoder: registry.clone().map(Decoder::guessing),
+                history: registry.map(|client| History::new(client, topic, reading)),
+            },
             keys: ByWriter::default(),
             envelopes: Envelopes::default(),
             has_text: false,
@@ -89,9 +159,12 @@ impl Contents {
 
     /// See [`Types::shapes`](crate::plan::Types::shapes). The newest reading has the payload of envelopes.
     pub async fn shapes(&mut self) -> Result<Vec<Shape>, Error> {
+        if let Some(scalar) = self.chosen {
+            return Ok(vec![shape_of(scalar)]);
+        }
         let is_newest = self.reading == Reading::AsNewest;
         let mut registered: Vec<_> = self.keys.values().iter().flatten().cloned().collect();
-        if let Some((_, history)) = &mut self.registry {
+        if let Some(history) = &mut self.deserializer.history {
             registered.extend(history.evolutions().iter().map(|evolution| evolution.shape.clone()));
             // The records may lack some types of an Avro union, or be none.
             if is_newest
@@ -115,9 +188,10 @@ impl Contents {
 
     /// Fields and enum constants whose meaning depends on the schema version.
     pub fn differing(&self) -> BTreeSet<String> {
-        self.registry
+        self.deserializer
+            .history
             .iter()
-            .flat_map(|(_, history)| history.differing())
+            .flat_map(History::differing)
             .chain(self.envelopes.differing())
             .collect()
     }
@@ -127,7 +201,7 @@ impl Contents {
         match Envelope::split(text).map(|envelope| self.envelopes.read(&envelope)) {
             Some(Ok((written, resolved))) => Content::Decoded(written, resolved),
             Some(Err(reason)) => {
-                Content::Undecoded { bytes: text.as_bytes(), reason: reason.into(), may_have_schema: true }
+                Content::Undecoded { bytes: text.as_bytes(), reason: reason.into(), is_untyped: false }
             }
             None => {
                 self.has_text = true;
@@ -149,43 +223,36 @@ impl Contents {
         bytes_max: usize,
     ) -> Result<Option<Content<'a>>, Error> {
         let part = self.part;
-        let Some(bytes) = (if part == Part::Key { &record.key } else { &record.value }) else {
+        let Some(bytes) = stored(record, part) else {
             return Ok(None);
         };
         if bytes.len() > bytes_max {
             return Err(Error::Size);
         }
-        let header = record.headers().filter(|(name, _)| name == part.header()).last().and_then(|(_, id)| id);
-        let (text, may_have_schema) = (as_text(bytes), header.is_some() || SchemaId::is_at_start(bytes));
-        let undecoded = |reason| Content::Undecoded { bytes, reason, may_have_schema };
-        // The magic byte of a GUID is a character too.
-        if !may_have_schema || header.is_none() && text.is_some() && self.registry.is_none() {
-            return Ok(Some(text.map_or(undecoded("it is binary".into()), |text| self.text(text))));
+        let undecoded = |reason| Content::Undecoded { bytes, reason, is_untyped: false };
+        if let Some(scalar) = self.chosen {
+            return Ok(Some(
+                as_chosen(scalar, bytes).unwrap_or_else(|| undecoded(scalar.mismatch(bytes).into())),
+            ));
         }
-        let Some((decoder, history)) = &mut self.registry else {
-            return Ok(Some(undecoded("it is binary or needs a schema registry".into())));
-        };
-        let source =
-            Source { topic: &self.topic, part, strategy: Strategy::TopicName, header: header.as_deref() };
-        Ok(Some(match (decoder.decode_as(source, bytes, Notation::Plain).await, text) {
-            (Ok((decoded, writer)), _) if part == Part::Key => {
-                if self.keys.position(decoded.id, &writer).is_none() {
+        Ok(Some(match self.deserializer.read(&self.topic, record, part, Notation::Plain).await {
+            Ok(Deserialized::Null) => return Ok(None),
+            Ok(Deserialized::Registered { decoded, writer, resolved }) => {
+                if part == Part::Key && self.keys.position(decoded.id, &writer).is_none() {
                     self.keys.push(decoded.id, &writer, writer.schema.shape(writer.name()));
                 }
-                Content::Decoded(decoded.json, None)
+                resolved.map_or_else(
+                    |reason| undecoded(reason.into()),
+                    |json| Content::Decoded(decoded.json, json),
+                )
             }
-            (Ok((decoded, writer)), _) => {
-                match history.evolution(decoded.id, &writer).await.map_err(unavailable)?.apply(&decoded.json)
-                {
-                    Ok(resolved) => Content::Decoded(decoded.json, resolved),
-                    Err(reason) => undecoded(reason.into()),
-                }
+            Ok(Deserialized::Text(text)) => self.text(text),
+            Ok(Deserialized::Binary) => {
+                Content::Undecoded { bytes, reason: "it is binary".into(), is_untyped: true }
             }
-            (Err(klamm_registry_client::Error::Unavailable(reason)), _) => {
-                return Err(Error::Unavailable(reason));
-            }
-            (Err(_), Some(text)) if header.is_none() => self.text(text),
-            (Err(error), _) => undecoded(error.to_string().into()),
+            Ok(Deserialized::NeedsRegistry) => undecoded("it is binary or needs a schema registry".into()),
+            Err(error @ klamm_registry_client::Error::Unavailable(_)) => return Err(unavailable(error)),
+            Err(error) => undecoded(error.to_string().into()),
         }))
     }
 }

@@ -4,6 +4,7 @@ use std::io;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use crate::contents::Deserializers;
 use crate::error::Error;
 use crate::load::Loader;
 use crate::plan::Source;
@@ -25,6 +26,7 @@ pub(crate) trait Sink {
 pub(crate) struct Job {
     pub cluster: Arc<Cluster>,
     pub registry: Option<Arc<Client>>,
+    pub deserializers: Deserializers,
     pub sql: String,
     pub range: Range,
 }
@@ -32,9 +34,10 @@ pub(crate) struct Job {
 impl Job {
     /// Passes the result to the sink, and returns what was read.
     pub async fn run(self, context: &Context, sink: &mut impl Sink) -> Result<Vec<Input>, Error> {
-        let Self { cluster, registry, sql, range } = self;
+        let Self { cluster, registry, deserializers, sql, range } = self;
         context.report("compiling it".to_owned());
         let (mut worker, sources) = Worker::start(&sql, context.limits).await?;
+        deserializers.check(|topic| sources.iter().any(|source| source.topic == topic))?;
         // The ends of all topics are fixed before the first is read.
         let mut snapshots = Vec::new();
         for Source { topic, areas, .. } in &sources {
@@ -43,7 +46,8 @@ impl Job {
         }
         let mut inputs = Vec::new();
         for (source, snapshot) in sources.iter().zip(snapshots) {
-            let mut loader = Loader::new(&mut worker, source, registry.as_ref());
+            let mut loader =
+                Loader::new(&mut worker, source, registry.as_ref(), deserializers.of(&source.topic));
             snapshot.read(context, &cluster, &range, &mut loader).await?;
             inputs.push(loader.finish().await?);
         }

@@ -33,6 +33,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use command::{COMMANDS, run_worker};
+pub use contents::Deserializers;
 use engine::Job;
 pub use error::Error;
 use klamm_base::types::TimestampMs;
@@ -43,9 +44,10 @@ use read::Range;
 use table::Collector;
 pub use table::{Cell, Cut, Input, Table};
 
-/// Limits on a query's input and output.
+/// How a query reads its input, and limits on that and on its output.
 #[derive(Clone, Debug)]
 pub struct Bounds {
+    pub deserializers: Deserializers,
     /// Only records with this timestamp or a later one are read.
     pub since_ms: Option<TimestampMs>,
     /// Partitions to read of each topic; all if empty.
@@ -63,6 +65,7 @@ pub struct Bounds {
 impl Default for Bounds {
     fn default() -> Self {
         Self {
+            deserializers: Deserializers::default(),
             since_ms: None,
             partitions: Vec::new(),
             input_bytes: 256 << 20,
@@ -88,9 +91,10 @@ pub async fn query(
     sql: &str,
     bounds: &Bounds,
 ) -> Result<Table, Error> {
-    let Bounds { since_ms, partitions, input_bytes, time, rows, result_bytes } = bounds.clone();
+    let Bounds { deserializers, since_ms, partitions, input_bytes, time, rows, result_bytes } =
+        bounds.clone();
     let range = Range { since_ms, partitions, bytes: input_bytes };
-    let job = Job { cluster, registry, sql: sql.to_owned(), range };
+    let job = Job { cluster, registry, deserializers, sql: sql.to_owned(), range };
     supervisor::shared(time, async move |context| {
         let mut collector = Collector::new(rows, result_bytes);
         let inputs = job.run(context, &mut collector).await?;

@@ -17,7 +17,7 @@ use crate::table::Input;
 use crate::wire::{Frame, Loaded};
 use klamm_protocol::batch::RecordView;
 use klamm_registry::Part;
-use klamm_registry_client::{Client, part_name};
+use klamm_registry_client::{Client, Scalar, part_name};
 use klamm_schema::value::Reading;
 use klamm_schema::value::connect::Envelope;
 
@@ -60,7 +60,7 @@ impl Side {
     ) -> Result<Option<Content<'r>>, Error> {
         let content = self.contents.decode(record, bytes_max).await?;
         self.count += u64::from(content.is_some());
-        if let Some(Content::Undecoded { bytes, reason, may_have_schema }) = &content {
+        if let Some(Content::Undecoded { bytes, reason, is_untyped }) = &content {
             self.unusable.undecoded += 1;
             self.unusable.first.get_or_insert_with(|| {
                 let position = format!(
@@ -70,7 +70,7 @@ impl Side {
                 );
                 (position, reason.to_string())
             });
-            if !may_have_schema && binary_integer(bytes).is_some() {
+            if *is_untyped && binary_integer(bytes).is_some() {
                 *self.integers.entry(bytes.len()).or_default() += 1;
             }
         }
@@ -96,6 +96,7 @@ impl Side {
             seen: self.seen.clone(),
             differing: self.contents.differing(),
             are_integers: self.integer_bytes().is_some(),
+            is_chosen: self.contents.chosen.is_some(),
             has_blobs: self.unusable.undecoded > 0,
         })
     }
@@ -121,10 +122,21 @@ pub(crate) struct Loader<'a> {
 }
 
 impl<'a> Loader<'a> {
-    pub fn new(worker: &'a mut Worker, source: &'a Source, registry: Option<&Arc<Client>>) -> Self {
+    pub fn new(
+        worker: &'a mut Worker,
+        source: &'a Source,
+        registry: Option<&Arc<Client>>,
+        chosen: [Option<Scalar>; 2],
+    ) -> Self {
         let side = |part, reading| Side {
             part,
-            contents: Contents::new(registry.cloned(), &source.topic, part, reading),
+            contents: Contents::new(
+                registry.cloned(),
+                &source.topic,
+                part,
+                reading,
+                chosen[usize::from(part == Part::Value)],
+            ),
             seen: Seen::default(),
             unusable: Unusable::default(),
             count: 0,
@@ -300,7 +312,7 @@ impl<'a> Loader<'a> {
         for side in [&self.keys, &self.values] {
             match side.integer_bytes() {
                 Some(bytes) => self.input.doubts.push(format!(
-                    "{}: its binary {}s were read as {}-bit integers",
+                    "{0}: its binary {1}s were read as {2}-bit integers. To confirm that, choose the {1} deserializer int{2}",
                     self.source.topic,
                     part_name(side.part),
                     8 * bytes

@@ -37,6 +37,8 @@ pub(crate) struct Types {
     pub differing: BTreeSet<String>,
     /// True if all are binary integers, which the column has as blobs.
     pub are_integers: bool,
+    /// True if the only shape is that of the user's deserializer.
+    pub is_chosen: bool,
     pub has_blobs: bool,
 }
 

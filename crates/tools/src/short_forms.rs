@@ -3,7 +3,7 @@
 use crate::{Tool as _, console_consumer, console_producer};
 use klamm_client::failure::Failure;
 use klamm_command::{Output, Run};
-use klamm_registry_client::RegistryOptions;
+use klamm_registry_client::{RegistryOptions, Scalar};
 
 /// Write each line of standard input as a record
 #[derive(Debug, clap::Parser)]
@@ -14,6 +14,12 @@ pub(crate) struct Produce {
     named: Option<String>,
     #[command(flatten)]
     registry: RegistryOptions,
+    /// Type of keys without a schema: text, hex, int16, int32, int64, float, double or uuid
+    #[arg(long, value_name = "TYPE", conflicts_with = "line_reader")]
+    key_serializer: Option<Scalar>,
+    /// Type of values without a schema
+    #[arg(long, value_name = "TYPE", conflicts_with = "line_reader")]
+    value_serializer: Option<Scalar>,
     #[command(flatten)]
     options: console_producer::Options,
 }
@@ -28,7 +34,7 @@ pub(crate) struct Produce {
     mut_arg("named", |topic| topic.conflicts_with("include"))
 )]
 #[command(mut_arg("from_beginning", |option| option.hide(true)), mut_arg("partition", |option| option.help("Read one partition")))]
-#[command(mut_arg("schema_registry", |option| option.conflicts_with_all(["formatter", "value_deserializer"])))]
+#[command(mut_arg("schema_registry", |option| option.conflicts_with("formatter")))]
 pub(crate) struct Consume {
     /// Print only new records, unless the group has a committed offset
     #[arg(long, conflicts_with_all = ["from_beginning", "offset"])]
@@ -48,6 +54,7 @@ fn positional(topic: clap::Arg) -> clap::Arg {
 impl Run for Produce {
     async fn run(mut self, output: Output<'_>) -> Result<(), Failure> {
         self.options.is_strict = true;
+        self.options.scalars = [self.key_serializer, self.value_serializer];
         self.options.registry = self.registry.open().await?;
         self.options.topic = self.named.unwrap_or(self.options.topic);
         self.options.run(output).await

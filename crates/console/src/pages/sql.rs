@@ -10,16 +10,21 @@ use serde::Serialize;
 
 use super::topic::download::attachment;
 use crate::error::{Error, Result};
-use crate::ui::format::{clipped, count};
+use crate::records::encoding::{Choice, Encoding, PARAMETERS};
+use crate::ui::format::{clipped, count, time};
 use crate::ui::layout::Section;
 use crate::ui::{self, Tone};
 use crate::unsent::Unsent;
 use crate::visit::Visit;
 use klamm_sql::{Bounds, Cell, Input, Table};
 
-/// Characters of a cell, and of all cells, on the page.
-const CELL_SHOWN_MAX: usize = 300;
-const SHOWN_MAX: usize = 40_000;
+/// Characters of a cell, and bytes of all cells with their markup.
+const CELL_SHOWN_MAX: usize = 2_000;
+const SHOWN_MAX: usize = 80_000;
+/// Bytes of a cell above which it is folded to one line.
+const LINE_MAX: usize = 80;
+/// Milliseconds from 1973 to 2286. A column named `timestamp` may have another unit.
+const TIMESTAMPS: std::ops::Range<i64> = 100_000_000_000..10_000_000_000_000;
 /// Rows and bytes of a download.
 const DOWNLOAD_MAX: (usize, usize) = (1_000_000, 32 << 20);
 
@@ -27,6 +32,11 @@ async fn run(visit: &Visit, is_download: bool) -> Result<Table> {
     let sql = visit.form.get("q").ok_or_else(|| Error::invalid("q: give a SELECT statement."))?;
     let mut bounds = Bounds { since_ms: visit.form.time("since", visit.now_ms())?, ..Bounds::default() };
     bounds.partitions.extend(visit.form.number::<i32>("partition")?);
+    for (chosen, name) in bounds.deserializers.0.iter_mut().zip(PARAMETERS) {
+        if let Encoding::As(scalar) = Choice::SQL.parse(&visit.form, name)? {
+            chosen.push((None, scalar));
+        }
+    }
     if is_download {
         (bounds.rows, bounds.result_bytes) = DOWNLOAD_MAX;
     }
@@ -81,7 +91,7 @@ struct WithWarnings<'a> {
 }
 
 pub(crate) async fn page(visit: &Visit) -> Result<Response> {
-    visit.form.only(&["q", "since", "partition", "download"])?;
+    visit.form.only(&["q", "since", "partition", "download", PARAMETERS[0], PARAMETERS[1]])?;
     if let format @ ("csv" | "jsonl") = visit.form.choice("download", &["", "csv", "jsonl"])? {
         let (table, is_csv) = (run(visit, true).await?, format == "csv");
         let console = Arc::clone(&visit.console);
@@ -110,9 +120,11 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
                     textarea name="q" rows="5" required spellcheck="false"
                         placeholder="select country, sum(amount) from payments group by 1" { (visit.form.text("q")) }
                 }
-                div.toolbar.narrow {
+                div.toolbar {
                     (ui::field(&visit.form, "since", "Only records since", "15m or 2026-01-31 09:00"))
                     (ui::field(&visit.form, "partition", "Only partition", "All"))
+                    (ui::select(&visit.form, PARAMETERS[0], "Key deserializer", &Choice::SQL.options()))
+                    (ui::select(&visit.form, PARAMETERS[1], "Value deserializer", &Choice::SQL.options()))
                     button.primary aria-keyshortcuts="Control+Enter" { "Run" }
                 }
             }
@@ -128,14 +140,26 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
     Ok(visit.html(status, Section::Sql, "SQL", &content))
 }
 
+fn render_cell(cell: &Cell, column: &str) -> Markup {
+    let text = clipped(&cell.to_string(), CELL_SHOWN_MAX);
+    let content = if let Cell::Integer(at_ms) = cell
+        && column == "timestamp"
+        && TIMESTAMPS.contains(at_ms)
+    {
+        time(*at_ms)
+    } else {
+        html! { @if text.len() > LINE_MAX { details { summary { (text) } } } @else { (text) } }
+    };
+    html! { td.mono.number[cell.is_number()].muted[*cell == Cell::Null] { (content) } }
+}
+
 fn render(table: &Table) -> Markup {
     let mut room = SHOWN_MAX;
     let rows = table.rows.iter().map_while(|row| {
-        let texts: Vec<_> =
-            row.iter().map(|cell| (cell, clipped(&cell.to_string(), CELL_SHOWN_MAX))).collect();
-        // The markup of a cell counts too.
-        room = room.checked_sub(texts.iter().map(|(_, text)| text.len() + 15).sum())?;
-        Some(texts)
+        let cells =
+            html! { @for (cell, column) in row.iter().zip(&table.columns) { (render_cell(cell, column)) } };
+        room = room.checked_sub(cells.0.len())?;
+        Some(cells)
     });
     let rows: Vec<_> = rows.collect();
     // A name may itself start with the mark of a numeric column, so it follows a space.
@@ -163,9 +187,23 @@ fn render(table: &Table) -> Markup {
             }
             (ui::grid("Result", &columns.iter().map(String::as_str).collect::<Vec<_>>(), None, &html! {
                 @for row in &rows {
-                    tr { @for (cell, text) in row { td.mono.number[cell.is_number()].muted[**cell == Cell::Null] { (text) } } }
+                    tr { (row) }
                 }
             }))
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timestamps_are_times_and_long_cells_unfold() {
+        let shown = |cell, column| render_cell(&cell, column).into_string();
+        assert!(shown(Cell::Integer(1_800_000_000_000), "timestamp").contains("2027-01-15"));
+        assert!(shown(Cell::Integer(1_800_000_000), "timestamp").contains(">1800000000<"));
+        let long = "1".repeat(1_000);
+        assert!(shown(Cell::Json(long.clone()), "value").contains(&format!("<summary>{long}<")));
     }
 }

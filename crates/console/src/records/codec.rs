@@ -1,4 +1,4 @@
-//! Decodes keys and values: with their schema, or as the user has chosen.
+//! Keys and values in all the notations that pages, filters and forms need.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,10 +8,12 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::encoding::{Encoding, PARTS};
-use crate::ui::format::count;
 use klamm_protocol::batch::RecordView;
-use klamm_registry::{Part, SchemaId, Strategy};
-use klamm_registry_client::{Client, Decoded, Decoder, Error, Format, History, Notation, Source};
+use klamm_registry::{Part, SchemaId};
+use klamm_registry_client::{
+    Client, Decoder, Deserialized, Deserializer, Error, Format, History, Notation, Scalar, schema_header,
+    stored,
+};
 use klamm_schema::value::connect::Envelope;
 use klamm_schema::value::{Envelopes, Reading};
 
@@ -64,7 +66,7 @@ impl Read {
     }
 
     pub(crate) fn stored(&self, part: Part) -> Option<&Bytes> {
-        if part == Part::Key { self.record.key.as_ref() } else { self.record.value.as_ref() }
+        stored(&self.record, part)
     }
 
     pub(crate) fn content(&self, part: Part) -> Option<&Content> {
@@ -74,7 +76,7 @@ impl Read {
 
     /// The header with the part's schema id.
     pub(crate) fn schema_header(&self, part: Part) -> Option<Bytes> {
-        self.record.headers().filter(|(name, _)| name == part.header()).last()?.1
+        schema_header(&self.record, part)
     }
 }
 
@@ -84,8 +86,7 @@ pub(crate) struct Codec {
     topic: String,
     /// Of keys and of values.
     encodings: [Encoding; 2],
-    decoder: Option<Decoder>,
-    history: Option<History>,
+    deserializer: Deserializer,
     /// Failure of the registry. It is not asked again, as each record would wait for its timeout.
     outage: Option<Error>,
     envelopes: [Envelopes; 2],
@@ -97,40 +98,15 @@ struct Payload<'a> {
     payload: &'a RawValue,
 }
 
-fn as_chosen(mut encoding: Encoding, bytes: &[u8], part: Part) -> Result<Content, Error> {
-    if encoding == Encoding::Text && Encoding::guess(bytes, part) != Encoding::Text {
+pub(super) fn as_chosen(scalar: Scalar, bytes: &[u8], part: Part) -> Result<Content, Error> {
+    let mut encoding = Encoding::As(scalar);
+    if encoding == Encoding::TEXT && Encoding::guess(bytes, part) != Encoding::TEXT {
         encoding = Encoding::Escaped;
     }
-    let text = encoding.show(bytes, part).ok_or_else(|| {
-        let (size, name) = (count(bytes.len(), "byte"), encoding.name());
-        Error::Invalid(format!("it has {size}, and is not a valid {name}. Choose another encoding"))
-    })?;
+    let text = encoding
+        .show(bytes, part)
+        .ok_or_else(|| Error::Invalid(format!("{}. Choose another encoding", scalar.mismatch(bytes))))?;
     Ok(Content { text, encoding, ..Content::default() })
-}
-
-async fn decode(
-    decoder: &mut Decoder,
-    history: Option<&mut History>,
-    source: Source<'_>,
-    bytes: &[u8],
-    encoding: Encoding,
-) -> Result<Content, Error> {
-    let (Decoded { id, json }, writer) = decoder.decode_as(source, bytes, Notation::Confluent).await?;
-    let schema = Written { id, format: writer.schema.format(), message: writer.message, confluent: json };
-    let (text, encoding, resolved) = if encoding == Encoding::Automatic
-        && let Ok((plain, writer)) = decoder.decode_as(source, bytes, Notation::Plain).await
-    {
-        let resolved = match history {
-            Some(history) => {
-                history.evolution(id, &writer).await?.apply(&plain.json).map_err(Error::Invalid)?
-            }
-            None => None,
-        };
-        (plain.json, Encoding::Original, resolved)
-    } else {
-        (schema.confluent.clone(), Encoding::Confluent, None)
-    };
-    Ok(Content { text, encoding, schema: Some(schema), payload: None, resolved })
 }
 
 impl Codec {
@@ -138,19 +114,21 @@ impl Codec {
         Self {
             topic: topic.to_owned(),
             encodings,
-            decoder: registry.map(Decoder::guessing),
+            deserializer: Deserializer { decoder: registry.map(Decoder::guessing), history: None },
             ..Self::default()
         }
     }
 
     /// Also reads values as a consumer with the newest schema does.
-    pub(crate) fn resolving(self, registry: Option<Arc<Client>>) -> Self {
-        Self { history: registry.map(|client| History::new(client, &self.topic, Reading::AsNewest)), ..self }
+    pub(crate) fn resolving(mut self, registry: Option<Arc<Client>>) -> Self {
+        self.deserializer.history =
+            registry.map(|client| History::new(client, &self.topic, Reading::AsNewest));
+        self
     }
 
     /// Names whose meaning depends on the schema version, in the values so far.
     pub(crate) fn differing(&self) -> Vec<String> {
-        let evolutions = self.history.iter().flat_map(History::evolutions);
+        let evolutions = self.deserializer.history.iter().flat_map(History::evolutions);
         let names = evolutions.flat_map(|evolution| evolution.differing.iter().chain(&evolution.former));
         Vec::from_iter(names.cloned().chain(self.envelopes[1].differing()).collect::<BTreeSet<_>>())
     }
@@ -158,7 +136,7 @@ impl Codec {
     /// True if a known schema of the values has this path.
     pub(crate) fn declares(&self, path: &[String]) -> bool {
         let envelope = self.envelopes[1].shape();
-        let registered = self.history.iter().flat_map(History::shapes);
+        let registered = self.deserializer.history.iter().flat_map(History::shapes);
         registered
             .chain(envelope)
             .chain(envelope.and_then(Envelope::payload_in))
@@ -169,29 +147,45 @@ impl Codec {
         let (read, mut found) = (Read { record, key: None, value: None }, [None, None]);
         for (side, part) in PARTS.into_iter().enumerate() {
             let (Some(bytes), encoding) = (read.stored(part), self.encodings[side]) else { continue };
-            let header = self.decoder.as_ref().and_then(|_| read.schema_header(part));
-            found[side] = if !matches!(encoding, Encoding::Automatic | Encoding::Confluent) {
-                Some(as_chosen(encoding, bytes, part))
-            } else if SchemaId::is_at_start(header.as_ref().unwrap_or(bytes)) {
-                Box::pin(self.with_schema(side, header.as_deref(), bytes)).await
+            found[side] = if let Encoding::As(scalar) = encoding {
+                Some(as_chosen(scalar, bytes, part))
             } else {
-                self.envelope(side, bytes).map(Ok)
+                self.decode(side, &read.record).await.transpose()
             };
+            if let Some(Err(outage @ Error::Unavailable(_))) = &found[side] {
+                (self.outage, self.deserializer.decoder) = (Some(outage.clone()), None);
+            }
         }
         let [key, value] = found;
         Read { key, value, ..read }
     }
 
-    async fn with_schema(&mut self, side: usize, header: Option<&[u8]>, bytes: &[u8]) -> Decoding {
-        if let Some(outage) = &self.outage {
-            return Some(Err(outage.clone()));
-        }
-        let source = Source { topic: &self.topic, part: PARTS[side], strategy: Strategy::TopicName, header };
-        let (decoder, history) =
-            (self.decoder.as_mut()?, self.history.as_mut().filter(|_| source.part == Part::Value));
-        let content = decode(decoder, history, source, bytes, self.encodings[side]).await;
-        self.outage = content.as_ref().err().filter(|error| matches!(error, Error::Unavailable(_))).cloned();
-        Some(content)
+    async fn decode(&mut self, side: usize, record: &RecordView) -> Result<Option<Content>, Error> {
+        let schema =
+            match self.deserializer.read(&self.topic, record, PARTS[side], Notation::Confluent).await? {
+                Deserialized::Registered { decoded, writer, .. } => Written {
+                    id: decoded.id,
+                    format: writer.schema.format(),
+                    message: writer.message,
+                    confluent: decoded.json,
+                },
+                Deserialized::Text(text) => return Ok(self.envelope(side, text.as_bytes())),
+                Deserialized::NeedsRegistry => return self.outage.clone().map_or(Ok(None), Err),
+                Deserialized::Null | Deserialized::Binary => return Ok(None),
+            };
+        let plain = if self.encodings[side] == Encoding::Automatic {
+            Some(self.deserializer.read(&self.topic, record, PARTS[side], Notation::Plain).await)
+        } else {
+            None
+        };
+        let (text, encoding, resolved) = match plain {
+            Some(Ok(Deserialized::Registered { decoded, resolved, .. })) => {
+                (decoded.json, Encoding::Original, resolved.map_err(Error::Invalid)?)
+            }
+            Some(Err(outage @ Error::Unavailable(_))) => return Err(outage),
+            Some(_) | None => (schema.confluent.clone(), Encoding::Confluent, None),
+        };
+        Ok(Some(Content { text, encoding, schema: Some(schema), payload: None, resolved }))
     }
 
     fn envelope(&mut self, side: usize, bytes: &[u8]) -> Option<Content> {
@@ -200,7 +194,7 @@ impl Codec {
         let payload =
             |text: &str| Some(serde_json::from_str::<Payload<'_>>(text).ok()?.payload.get().to_owned());
         let (payload, resolved) = (Some(payload(&text)?), resolved.as_deref().and_then(payload));
-        Some(Content { text, encoding: Encoding::Text, schema: None, payload, resolved })
+        Some(Content { text, encoding: Encoding::TEXT, schema: None, payload, resolved })
     }
 
     /// Also reads values that carry their own schema in terms of this one.

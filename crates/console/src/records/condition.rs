@@ -62,6 +62,7 @@ pub(super) struct Comparison {
     is_verbatim: bool,
     number: Option<BigDecimal>,
     time: Option<(Kind, i128)>,
+    duration: Option<i128>,
     /// Matches every record that can have the value, which saves parsing most others.
     hint: Option<Regex>,
     /// The greatest verdict on any record so far.
@@ -98,6 +99,10 @@ fn time_in(text: &str) -> Option<(Kind, i128)> {
     Some((kind, kind.parse(text)?.0))
 }
 
+fn duration_in(text: &str) -> Option<i128> {
+    Some(Kind::Duration.parse(text.ends_with(char::is_alphabetic).then_some(text)?)?.0)
+}
+
 /// True if the key of an object may name a branch of an Avro union: a built-in type, or a named one by convention.
 fn is_avro_type(key: &str) -> bool {
     ["string", "int", "long", "boolean", "double", "float", "bytes", "array", "map"].contains(&key)
@@ -117,9 +122,13 @@ fn after<'a>(key: &str, path: &'a [String]) -> Option<&'a [String]> {
 impl Comparison {
     pub(super) fn new(path: Vec<String>, operator: Operator, text: String, is_quoted: bool) -> Self {
         let text = if operator == Operator::Contains { text.to_lowercase() } else { text };
-        let (number, time) = (decimal::parse(&text), time_in(&text));
+        let (number, time, duration) = (decimal::parse(&text), time_in(&text), duration_in(&text));
         // Numbers and times have many spellings, and so has a string with an escape.
-        let has_hint = operator == Operator::Equal && number.is_none() && time.is_none() && text != "null";
+        let has_hint = operator == Operator::Equal
+            && number.is_none()
+            && time.is_none()
+            && duration.is_none()
+            && text != "null";
         let hint = has_hint.then(|| Regex::new(&format!(r"{}|\\", regex::escape(&text))).ok()).flatten();
         Self {
             path,
@@ -129,6 +138,7 @@ impl Comparison {
             is_verbatim: false,
             number,
             time,
+            duration,
             hint,
             best: None,
             has_matched_absence: false,
@@ -187,7 +197,7 @@ impl Comparison {
         let mut verdict = Verdict::Absent;
         // The first notation that has the field with such a type decides: the bytes of a decimal may look like digits.
         for json in texts().filter_map(|json| str::from_utf8(json).ok()) {
-            verdict = verdict.max(self.at(json.trim(), &self.path, value.has_schema, DEPTH_MAX));
+            verdict = verdict.max(self.at(json.trim(), &self.path, value.has_schema, DEPTH_MAX).0);
             // Of the values in other notations, only ticks have an order.
             if verdict >= Verdict::False
                 || verdict == Verdict::OtherType && !self.is_equality() && self.number.is_none()
@@ -196,7 +206,7 @@ impl Comparison {
             }
         }
         if let Some(json) = value.resolved {
-            verdict = verdict.max(self.at(json, &self.path, true, DEPTH_MAX));
+            verdict = verdict.max(self.at(json, &self.path, true, DEPTH_MAX).0);
         }
         self.best = self.best.max(Some(verdict));
         if verdict == Verdict::Absent {
@@ -212,14 +222,25 @@ impl Comparison {
         (verdict == Verdict::True) != (self.operator == Operator::Unequal)
     }
 
+    /// The field with its value, in the plainest notation that has it.
+    pub(super) fn excerpt(&self, value: Notations<'_>) -> Option<String> {
+        let texts = value.texts.into_iter().flatten().filter_map(|json| str::from_utf8(json).ok());
+        let mut found = texts
+            .chain(value.resolved)
+            .map(|json| self.at(json.trim(), &self.path, value.has_schema, DEPTH_MAX));
+        let (_, json) = found.find(|(verdict, _)| *verdict != Verdict::Absent)?;
+        Some(format!("{}: {json}", self.path.last()?))
+    }
+
     fn is_equality(&self) -> bool {
         matches!(self.operator, Operator::Equal | Operator::Unequal)
     }
 
-    /// An array matches if the path has the index of an element that does, or else if any does.
-    fn at(&self, json: &str, path: &[String], has_schema: bool, depth: usize) -> Verdict {
+    /// An array matches if the path has the index of an element that does, or else if any does. Also returns
+    /// the JSON that decided.
+    fn at<'j>(&self, json: &'j str, path: &[String], has_schema: bool, depth: usize) -> (Verdict, &'j str) {
         let inner =
-            |value: &RawValue, path| Some(self.at(value.get(), path, has_schema, depth.checked_sub(1)?));
+            |value: &'j RawValue, path| Some(self.at(value.get(), path, has_schema, depth.checked_sub(1)?));
         let within = if json.starts_with('[') {
             let elements: Vec<&RawValue> = serde_json::from_str(json).unwrap_or_default();
             match path.split_first().and_then(|(first, rest)| Some((first.parse::<usize>().ok()?, rest))) {
@@ -234,12 +255,12 @@ impl Comparison {
             members.iter().filter_map(|(key, member)| inner(member, rest(key)?)).max()
         } else {
             let holds = path.is_empty().then(|| self.compare(json)).flatten();
-            holds.map(|holds| if holds { Verdict::True } else { Verdict::False })
+            holds.map(|holds| (if holds { Verdict::True } else { Verdict::False }, json))
         };
         within.unwrap_or(match (path, self.text == "null" && self.is_equality()) {
-            ([], true) => Verdict::False,
-            ([], false) => Verdict::OtherType,
-            _ => Verdict::Absent,
+            ([], true) => (Verdict::False, json),
+            ([], false) => (Verdict::OtherType, json),
+            _ => (Verdict::Absent, ""),
         })
     }
 
@@ -268,6 +289,11 @@ impl Comparison {
     }
 
     fn order_of_string(&self, text: &str) -> Option<Ordering> {
+        // Only Protobuf's spelling is equal to others: "1d" and "24h" may be codes.
+        let is_in_seconds = || text.strip_suffix('s').and_then(decimal::parse).is_some();
+        if let Some(wanted) = self.duration.filter(|_| !self.is_equality() || is_in_seconds()) {
+            return Some(duration_in(text)?.cmp(&wanted));
+        }
         match (time_in(text), self.time, &self.number) {
             (Some((kind, found)), Some((other, wanted)), _) if kind == other => Some(found.cmp(&wanted)),
             (Some(_), ..) | (_, Some(_), _) => None,

@@ -11,15 +11,26 @@ use super::encoding::{Choice, Encoding, PARAMETERS, PARTS, escape};
 use crate::error::{Error, Result};
 use crate::form::{Form, pairs};
 use crate::ui::json;
+use klamm_client::cluster::Cluster;
 use klamm_client::producer::Record;
 use klamm_registry::{Part, SchemaId, Strategy};
 use klamm_registry_client::{
-    self as registry, Client, Decoder, Encoder, Format, Notation, Source, Target, part_name,
+    self as registry, Client, Decoder, Encoder, Format, Notation, Recent, Selection, Source, Target, Wanted,
+    part_name,
 };
 use klamm_schema::value::connect::{Envelope, from_plain, to_base64};
 
-pub(crate) const FIELDS: [&str; 7] =
-    ["key", "key_encoding", "value", "value_encoding", "headers", "headers_encoding", "partition"];
+pub(crate) const FIELDS: [&str; 9] = [
+    "key",
+    "key_encoding",
+    "value",
+    "value_encoding",
+    "headers",
+    "headers_encoding",
+    "partition",
+    "key_type",
+    "value_type",
+];
 
 type Headers = Vec<(String, Option<Bytes>)>;
 
@@ -65,10 +76,10 @@ impl Original {
 
     fn text(&self, part: Part) -> (String, Encoding) {
         match (self.read.stored(part), self.read.content(part)) {
-            (None, _) => (String::new(), if part == Part::Key { Encoding::Text } else { Encoding::Null }),
+            (None, _) => (String::new(), if part == Part::Key { Encoding::TEXT } else { Encoding::Null }),
             // An empty text is no key.
             (Some(bytes), _) if bytes.is_empty() && part == Part::Key && self.schema(part).is_none() => {
-                (String::new(), Encoding::Hex)
+                (String::new(), Encoding::HEX)
             }
             (_, Some(content)) if content.schema.is_some() || content.payload.is_some() => {
                 (editable(&content.text, part), content.encoding)
@@ -90,7 +101,7 @@ impl Original {
             }
         });
         let lines: String = lines.collect();
-        let encoding = if lines.contains('\\') { Encoding::Escaped } else { Encoding::Text };
+        let encoding = if lines.contains('\\') { Encoding::Escaped } else { Encoding::TEXT };
         (lines, encoding)
     }
 
@@ -162,18 +173,33 @@ fn stored_text(text: &str, original: Option<&Bytes>) -> Result<String> {
     Ok(if json::compact(&stored) == json::compact(text) { text.to_owned() } else { json::compact(&stored) })
 }
 
+/// The field with the full name of a part's Protobuf message or record type.
+pub(crate) fn type_field(part: Part) -> &'static str {
+    if part == Part::Key { "key_type" } else { "value_type" }
+}
+
+/// The topic's last records, if there is a cluster in which the user may read them.
+pub(crate) fn recent<'a>(cluster: Option<&'a Arc<Cluster>>, topic: &'a str) -> Recent<'a> {
+    match cluster {
+        Some(cluster) => registry::recent(cluster, topic),
+        None => Box::pin(async { Vec::new() }),
+    }
+}
+
 /// A record that a user wants to write.
 pub(crate) struct Draft {
     pub(crate) topic: String,
     pub(crate) form: Form,
     pub(crate) registry: Option<Arc<Client>>,
+    /// `None` unless the user may read the topic.
+    pub(crate) cluster: Option<Arc<Cluster>>,
     pub(crate) original: Option<Arc<Original>>,
     /// True for a program's new record, whose texts do not come from a page.
     pub(crate) is_scripted: bool,
 }
 
 impl Draft {
-    pub(crate) async fn record(self) -> Result<Record> {
+    pub(crate) async fn record(self, warnings: &mut Vec<String>) -> Result<Record> {
         let Self { form, original, .. } = &self;
         let lines = (form.text("headers").to_owned(), Choice::HEADERS.parse(form, "headers_encoding")?);
         let mut headers = match original {
@@ -186,7 +212,7 @@ impl Draft {
             let copied = original.as_ref().filter(|original| original.schema(part).is_some());
             let encoding =
                 if copied.is_some() { Choice::COPY } else { Choice::WRITE }.parse(form, PARAMETERS[side])?;
-            parts[side] = self.encode(part, encoding).await.map_err(|error| Error {
+            parts[side] = self.encode(part, encoding, warnings).await.map_err(|error| Error {
                 message: format!("Cannot encode the {}: {}", part_name(part), error.message),
                 ..error
             })?;
@@ -200,8 +226,22 @@ impl Draft {
         Ok(Record { key, value, headers, partition: form.number("partition")?, timestamp: None })
     }
 
-    async fn encode(&self, part: Part, encoding: Encoding) -> Result<Option<Bytes>> {
+    async fn encode(
+        &self,
+        part: Part,
+        encoding: Encoding,
+        warnings: &mut Vec<String>,
+    ) -> Result<Option<Bytes>> {
         let text = self.form.text(part_name(part));
+        // The form for a new record proposes a type, which stays in it when the user chooses another encoding.
+        let is_latest =
+            encoding == Encoding::Schema || encoding == Encoding::Confluent && self.original.is_none();
+        if self.form.get(type_field(part)).is_some()
+            && !is_latest
+            && (self.is_scripted || self.original.is_some())
+        {
+            return Err(Error::invalid("a type needs the encoding with the latest schema"));
+        }
         // The same value may have other bytes, and a key with other bytes is another key.
         if let Some(original) =
             self.original.as_ref().filter(|one| one.text(part) == (text.to_owned(), encoding))
@@ -212,14 +252,14 @@ impl Draft {
             self.original.iter().filter_map(|one| one.read.stored(part)).any(|bytes| bytes == text);
         // Hex gives an empty key.
         let bytes = if text.is_empty()
-            && (encoding == Encoding::Null || part == Part::Key && encoding != Encoding::Hex)
+            && (encoding == Encoding::Null || part == Part::Key && encoding != Encoding::HEX)
         {
             None
         } else if encoding == Encoding::Null {
             return Err(Error::invalid("it is not empty, but its encoding is null"));
         } else if matches!(encoding, Encoding::Schema | Encoding::Original | Encoding::Confluent) {
-            Box::pin(self.with_schema(part, encoding, text)).await?
-        } else if encoding == Encoding::Text && !self.is_scripted && !is_as_stored {
+            Box::pin(self.with_schema(part, encoding, text, warnings)).await?
+        } else if encoding == Encoding::TEXT && !self.is_scripted && !is_as_stored {
             Some(
                 stored_text(text, self.original.as_ref().and_then(|one| one.read.stored(part)))?.into_bytes(),
             )
@@ -229,7 +269,13 @@ impl Draft {
         Ok(bytes.map(Bytes::from))
     }
 
-    async fn with_schema(&self, part: Part, encoding: Encoding, text: &str) -> Result<Option<Vec<u8>>> {
+    async fn with_schema(
+        &self,
+        part: Part,
+        encoding: Encoding,
+        text: &str,
+        warnings: &mut Vec<String>,
+    ) -> Result<Option<Vec<u8>>> {
         let client = self
             .registry
             .as_ref()
@@ -242,13 +288,20 @@ impl Draft {
             let target = Target { message, notation, ..Target::latest(&original.topic, part, schema.format) };
             return with_id(client, target, schema.id, has_header, text).await;
         }
-        let latest = client.schema_of(&self.topic, part, -1).await?.ok_or_else(|| {
+        let wanted = Wanted { name: self.form.get(type_field(part)).map(str::to_owned), strategy: None };
+        let recent = match copied {
+            Some((original, _)) => Box::pin(std::future::ready(vec![original.read.record.clone()])),
+            None => recent(self.cluster.as_ref(), &self.topic),
+        };
+        let Selection { found, doubt } = client.select(&self.topic, part, &wanted, recent).await?;
+        let (target, _) = found.ok_or_else(|| {
             let subject = format!("{}-{}", self.topic, part_name(part));
             Error::not_found(format!(
-                "there is no subject {subject:?}. Register a schema, or choose another encoding"
+                "there is no subject {subject:?}. Register a schema, name a type, or choose another encoding"
             ))
         })?;
-        let target = Target { message, notation, ..Target::latest(&self.topic, part, latest.format()) };
+        warnings.extend(doubt.map(|doubt| format!("Name the {} type: {doubt}.", part_name(part))));
+        let target = Target { notation, ..target };
         match Encoder::new(Arc::clone(client), target.clone(), None)?.encode(text).await {
             Err(error @ registry::Error::Invalid(_)) if self.is_scripted && target.format == Format::Avro => {
                 Ok(Some(with_decimals_as_bytes(client, target, text).await.ok_or(error)?))

@@ -2,52 +2,43 @@
 
 use std::fmt::Write as _;
 
-use uuid::Uuid;
-
 use crate::error::Result;
 use crate::form::Form;
 use klamm_registry::Part;
+use klamm_registry_client::Scalar::{self, Double, Float, Hex, Int16, Int32, Int64, Text, Uuid};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Encoding {
     #[default]
     Automatic,
-    Text,
+    As(Scalar),
     /// Text with `\\`, `\n`, `\r` and `\xNN`.
     Escaped,
-    Hex,
     /// The plain notation. New records get the latest schema.
     Schema,
     /// The plain notation, with the schema of the record that is copied.
     Original,
     Confluent,
-    Int16,
-    Int32,
-    Int64,
-    Float,
-    Double,
-    Uuid,
     Null,
 }
 
 use Encoding::*;
 
-/// Value of a parameter, and its label.
-const NAMES: [(Encoding, &str, &str); 14] = [
-    (Automatic, "", "Automatic"),
-    (Text, "text", "Text"),
-    (Original, "original", "JSON, with the record's own schema"),
-    (Schema, "schema", "JSON, with the latest schema"),
-    (Confluent, "confluent", "JSON of Confluent's tools"),
-    (Escaped, "escaped", r"Text with \\, \n, \r and \xNN"),
-    (Hex, "hex", "Hex"),
-    (Int16, "int16", "Short (16 bits)"),
-    (Int32, "int32", "Integer (32 bits)"),
-    (Int64, "int64", "Long (64 bits)"),
-    (Float, "float", "Float"),
-    (Double, "double", "Double"),
-    (Encoding::Uuid, "uuid", "UUID (16 bytes)"),
-    (Null, "null", "Null"),
+const LABELS: [(Encoding, &str); 14] = [
+    (Automatic, "Automatic"),
+    (As(Text), "Text"),
+    (Original, "JSON, with the record's own schema"),
+    (Schema, "JSON, with the latest schema"),
+    (Confluent, "JSON of Confluent's tools"),
+    (Escaped, r"Text with \\, \n, \r and \xNN"),
+    (As(Hex), "Hex"),
+    (As(Int16), "Short (16 bits)"),
+    (As(Int32), "Integer (32 bits)"),
+    (As(Int64), "Long (64 bits)"),
+    (As(Float), "Float"),
+    (As(Double), "Double"),
+    (As(Uuid), "UUID (16 bytes)"),
+    (Null, "Null"),
 ];
 
 pub(crate) const PARTS: [Part; 2] = [Part::Key, Part::Value];
@@ -62,16 +53,17 @@ impl Choice {
     pub(crate) const READ: Self = Self(|one| !matches!(one, Schema | Original | Escaped | Null));
     pub(crate) const WRITE: Self = Self(|one| !matches!(one, Automatic | Original));
     pub(crate) const COPY: Self = Self(|one| one != Automatic);
-    pub(crate) const HEADERS: Self = Self(|one| matches!(one, Text | Escaped));
+    pub(crate) const HEADERS: Self = Self(|one| matches!(one, As(Text) | Escaped));
+    pub(crate) const SQL: Self = Self(|one| matches!(one, Automatic | As(_)));
 
     pub(crate) fn options(self) -> Vec<(&'static str, &'static str)> {
-        NAMES.into_iter().filter(|(one, ..)| self.0(*one)).map(|(_, name, label)| (name, label)).collect()
+        LABELS.into_iter().filter(|(one, ..)| self.0(*one)).map(|(one, label)| (one.name(), label)).collect()
     }
 
     pub(crate) fn parse(self, form: &Form, parameter: &str) -> Result<Encoding> {
         let names: Vec<_> = self.options().into_iter().map(|(name, _)| name).collect();
         let chosen = form.choice(parameter, &names)?;
-        Ok(NAMES.iter().find(|(_, name, _)| *name == chosen).map_or(Automatic, |(one, ..)| *one))
+        Ok(LABELS.iter().find(|(one, _)| one.name() == chosen).map_or(Automatic, |(one, ..)| *one))
     }
 }
 
@@ -87,20 +79,31 @@ fn is_lost(character: char, part: Part) -> bool {
 }
 
 impl Encoding {
+    pub(crate) const TEXT: Self = As(Text);
+    pub(crate) const HEX: Self = As(Hex);
+
     pub(crate) fn name(self) -> &'static str {
-        NAMES.iter().find(|(one, ..)| *one == self).map_or("", |(_, name, _)| name)
+        match self {
+            Automatic => "",
+            As(scalar) => scalar.name(),
+            Escaped => "escaped",
+            Schema => "schema",
+            Original => "original",
+            Confluent => "confluent",
+            Null => "null",
+        }
     }
 
     /// The most readable encoding that loses nothing.
     pub(crate) fn guess(bytes: &[u8], part: Part) -> Self {
-        let Ok(text) = str::from_utf8(bytes) else { return Hex };
+        let Ok(text) = str::from_utf8(bytes) else { return As(Hex) };
         let lost = || text.chars().filter(|character| is_lost(*character, part));
         if lost().next().is_none() {
-            Text
+            As(Text)
         } else if text.contains('\0')
             || 4 * lost().filter(|one| !matches!(one, '\n' | '\r')).count() > text.len()
         {
-            Hex
+            As(Hex)
         } else {
             Escaped
         }
@@ -108,47 +111,22 @@ impl Encoding {
 
     /// `None` if the bytes have no such text, or if it takes a schema.
     pub(crate) fn show(self, bytes: &[u8], part: Part) -> Option<String> {
-        let text = match self {
-            Text => return str::from_utf8(bytes).ok().map(str::to_owned),
-            Escaped => return Some(escape(bytes, |character| is_lost(character, part))),
-            Hex => return Some(hex::encode(bytes)),
-            Int16 => i16::from_be_bytes(bytes.try_into().ok()?).to_string(),
-            Int32 => i32::from_be_bytes(bytes.try_into().ok()?).to_string(),
-            Int64 => i64::from_be_bytes(bytes.try_into().ok()?).to_string(),
-            Float => format!("{:?}", f32::from_be_bytes(bytes.try_into().ok()?)),
-            Double => format!("{:?}", f64::from_be_bytes(bytes.try_into().ok()?)),
-            Self::Uuid => Uuid::from_slice(bytes).ok()?.to_string(),
-            Automatic | Schema | Original | Confluent | Null => return None,
-        };
-        // There are many NaNs.
-        (self.read(&text).ok()? == bytes).then_some(text)
+        match self {
+            // There are many NaNs.
+            As(scalar @ (Float | Double)) => {
+                scalar.show(bytes).filter(|text| scalar.read(text).is_ok_and(|same| same == bytes))
+            }
+            As(scalar) => scalar.show(bytes),
+            Escaped => Some(escape(bytes, |character| is_lost(character, part))),
+            Automatic | Schema | Original | Confluent | Null => None,
+        }
     }
 
     /// The inverse of [`Self::show`]. The error says what was expected.
     pub(crate) fn read(self, text: &str) -> std::result::Result<Vec<u8>, &'static str> {
-        let word = text.trim();
-        // A number that is too large would become infinite.
-        let fits = |is_finite: bool| is_finite || !word.contains(|one: char| one.is_ascii_digit());
         match self {
-            Text => Ok(text.into()),
+            As(scalar) => scalar.read(text),
             Escaped => unescape(text).ok_or(r"expected \\, \n, \r or \xNN at each backslash"),
-            Hex => hex::decode(text.replace(char::is_whitespace, "")).or(Err("expected pairs of hex digits")),
-            Int16 => {
-                word.parse().map(|one: i16| one.to_be_bytes().into()).or(Err("expected a 16-bit integer"))
-            }
-            Int32 => {
-                word.parse().map(|one: i32| one.to_be_bytes().into()).or(Err("expected a 32-bit integer"))
-            }
-            Int64 => {
-                word.parse().map(|one: i64| one.to_be_bytes().into()).or(Err("expected a 64-bit integer"))
-            }
-            Float => (word.parse::<f32>().ok().filter(|one| fits(one.is_finite())))
-                .map(|one| one.to_be_bytes().into())
-                .ok_or("expected a number in the range of a float"),
-            Double => (word.parse::<f64>().ok().filter(|one| fits(one.is_finite())))
-                .map(|one| one.to_be_bytes().into())
-                .ok_or("expected a number in the range of a double"),
-            Self::Uuid => Uuid::try_parse(word).map(|id| id.into_bytes().into()).or(Err("expected a UUID")),
             Automatic | Schema | Original | Confluent | Null => Err("expected an encoding without a schema"),
         }
     }

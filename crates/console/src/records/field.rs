@@ -3,11 +3,12 @@
 use serde::Serialize;
 use serde::de::IgnoredAny;
 
-use super::codec::{Decoding, Read};
+use super::codec::{Decoding, Read, as_chosen};
 use super::encoding::Encoding;
 use klamm_base::types::{Offset, TimestampMs};
 use klamm_client::reader::Outcome;
 use klamm_registry::Part;
+use klamm_registry_client::Scalar;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -83,7 +84,7 @@ impl Field {
         let (encoding, plain, payload) = match content {
             Some(content) => (content.encoding, Some(content.text), content.payload),
             // Line breaks between the tokens of a value mean nothing.
-            None if format == Format::Json && part == Part::Value => (Encoding::Text, None, None),
+            None if format == Format::Json && part == Part::Value => (Encoding::TEXT, None, None),
             None => {
                 let encoding = Encoding::guess(stored, part);
                 (
@@ -152,6 +153,21 @@ pub(crate) struct Row {
     pub(crate) headers: Vec<Header>,
     /// More than there are in `headers` if some are left out.
     pub(crate) header_count: usize,
+    /// What a filter has found in a long value.
+    #[serde(skip)]
+    pub(crate) matched: Option<String>,
+}
+
+/// Spring Kafka writes the origin of a dead letter, and its attempts, as binary integers.
+fn known_header(name: &[u8], value: Option<&[u8]>) -> Decoding {
+    let origin = name.strip_prefix(b"kafka_dlt-original-").or_else(|| name.strip_prefix(b"kafka_original-"));
+    let scalar = match (origin, name) {
+        (Some(b"offset" | b"timestamp"), _) => Scalar::Int64,
+        (Some(b"partition"), _) | (_, b"kafka_deliveryAttempt" | b"retry_topic-attempts") => Scalar::Int32,
+        _ => return None,
+    };
+    // Other libraries write digits under these names.
+    as_chosen(scalar, value.filter(|bytes| printable(bytes).is_none())?, Part::Value).ok().map(Ok)
 }
 
 impl Read {
@@ -159,7 +175,12 @@ impl Read {
         let Self { record, key, value } = self;
         let headers = record.headers().take(detail.headers).map(|(name, value)| Header {
             name: String::from_utf8_lossy(&name[..name.len().min(detail.key_bytes)]).into_owned(),
-            value: Field::new(value.as_deref(), Part::Value, None, detail.key_bytes),
+            value: Field::new(
+                value.as_deref(),
+                Part::Value,
+                known_header(&name, value.as_deref()),
+                detail.key_bytes,
+            ),
         });
         Row {
             partition,
@@ -170,6 +191,7 @@ impl Read {
             value: Field::new(record.value.as_deref(), Part::Value, value, detail.value_bytes),
             headers: headers.collect(),
             header_count: record.headers().count(),
+            matched: None,
         }
     }
 }

@@ -10,13 +10,18 @@ use super::encoding::{Encoding, PARTS};
 use super::grammar;
 use crate::error::{Error, Result};
 use crate::form::Form;
+use crate::ui::format::clipped;
 use crate::ui::json;
 use klamm_base::types::TimestampMs;
 use klamm_registry::Part;
+use klamm_registry_client::Scalar::{Hex, Int32, Int64, Uuid};
 use klamm_schema::value::decimal;
 
 /// Length of each condition.
 const TEXT_BYTES_MAX: usize = 1_000;
+/// Bytes of a value that a row always has room for, and those shown around a match.
+const VISIBLE_BYTES: usize = 80;
+const CONTEXT_BYTES: usize = 20;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Filter {
@@ -40,13 +45,15 @@ struct Equal {
 
 impl Equal {
     fn new(text: &str) -> Self {
-        use Encoding::{Escaped, Hex, Int32, Int64, Uuid};
-        let readings = [Escaped, Hex, Int32, Int64, Uuid].into_iter().filter_map(|encoding| {
-            let bytes = encoding.read(text).ok()?;
-            // With leading zeros, digits are hex.
-            let is_meant = !matches!(encoding, Int32 | Int64) || encoding.show(&bytes, Part::Key)? == text;
-            is_meant.then_some((if encoding == Escaped { Escaped } else { Hex }, bytes))
-        });
+        use Encoding::{As, Escaped};
+        let readings =
+            [Escaped, As(Hex), As(Int32), As(Int64), As(Uuid)].into_iter().filter_map(|encoding| {
+                let bytes = encoding.read(text).ok()?;
+                // With leading zeros, digits are hex.
+                let is_meant =
+                    !matches!(encoding, As(Int32 | Int64)) || encoding.show(&bytes, Part::Key)? == text;
+                is_meant.then_some((if encoding == Escaped { Escaped } else { As(Hex) }, bytes))
+            });
         let json = if text.starts_with(['{', '[', '"']) { json::compact(text) } else { text.to_owned() };
         Self { text: text.into(), json, readings: readings.collect() }
     }
@@ -188,6 +195,25 @@ impl Filter {
             .map(|name| format!("\"{name}\" differs between schema versions: check older records."))
             .chain(self.comparisons().filter_map(|one| one.unknown_null(|path| codec.declares(path))))
             .collect()
+    }
+
+    /// The compared fields and the found text of a value that is too long for its row.
+    pub(crate) fn excerpt(&self, read: &Read) -> Option<String> {
+        if self.field.is_none() && self.text.is_none() {
+            return None;
+        }
+        let value = notations(read, Part::Value);
+        let shown = value.texts.into_iter().flatten().next().filter(|shown| shown.len() > VISIBLE_BYTES)?;
+        let shown = str::from_utf8(shown).ok()?;
+        let mut parts: Vec<_> = self.comparisons().filter_map(|one| one.excerpt(value)).collect();
+        parts.dedup();
+        let found = self.text.as_ref().and_then(|wanted| wanted.text.find(shown.as_bytes()));
+        parts.extend(found.filter(|found| found.end() > VISIBLE_BYTES).map(|found| {
+            let [start, end] = [found.start().saturating_sub(CONTEXT_BYTES), found.end() + CONTEXT_BYTES]
+                .map(|at| shown.floor_char_boundary(at));
+            format!("…{}…", &shown[start..end])
+        }));
+        (!parts.is_empty()).then(|| clipped(&parts.join(", "), VISIBLE_BYTES))
     }
 
     pub(crate) fn reads_fields(&self) -> bool {

@@ -234,6 +234,7 @@ mod tests {
             let null = Field::default();
             let rows = records.step_by(every).filter(|(offset, _)| window.contains(offset)).map(
                 |(offset, timestamp)| Row {
+                    matched: None,
                     partition,
                     offset,
                     timestamp: *timestamp,

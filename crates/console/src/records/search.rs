@@ -287,7 +287,8 @@ impl Scanner {
                 return Err(failure.clone().into());
             }
             if self.filter.accepts(&read) {
-                found(read.into_row(partition, outcome, detail));
+                let matched = (detail.value_bytes < usize::MAX).then(|| self.filter.excerpt(&read)).flatten();
+                found(Row { matched, ..read.into_row(partition, outcome, detail) });
             } else {
                 self.undecoded += u64::from(self.filter.might_accept(&read));
             }

@@ -20,7 +20,7 @@ use klamm_client::producer::Record;
 use klamm_protocol::batch::{BatchBuilder, BatchView, RecordView};
 use klamm_registry::{Part, SchemaId};
 use klamm_registry_client::testing::Mock;
-use klamm_registry_client::{Client, Error};
+use klamm_registry_client::{Client, Error, Scalar};
 
 type Fields<'a> = &'a [(&'a str, &'a str)];
 
@@ -62,11 +62,18 @@ fn draft(registry: Option<&Arc<Client>>, original: Option<Read>, fields: Fields<
     if let Some(original) = &original {
         original.fill(&mut form);
     }
-    Draft { topic: "t".to_owned(), form, registry: registry.cloned(), original, is_scripted: false }
+    Draft {
+        topic: "t".to_owned(),
+        form,
+        registry: registry.cloned(),
+        cluster: None,
+        original,
+        is_scripted: false,
+    }
 }
 
 fn written(draft: Draft) -> Record {
-    draft.record().now_or_never().unwrap().unwrap()
+    draft.record(&mut Vec::new()).now_or_never().unwrap().unwrap()
 }
 
 const ORDER: &str = r#"{"name": "J\u00f6rg", "n": 1.50, "id": 9007199254740993, "items": [{"sku": "a"}, {"sku": "b"}], "x": null,
@@ -139,10 +146,10 @@ fn binary_keys_and_colored_lines_are_readable_and_found() {
     check(&read, "q", r"002a; \x1b[31m", "002b");
     assert_eq!(row(read).value.shown().text, "\\x1b[31mfailed\n");
     for (encoding, text) in [
-        (Encoding::Hex, "0"),
+        (Encoding::HEX, "0"),
         (Encoding::Escaped, r"C:\dir"),
-        (Encoding::Int16, "40000"),
-        (Encoding::Float, "1e40"),
+        (Encoding::As(Scalar::Int16), "40000"),
+        (Encoding::As(Scalar::Float), "1e40"),
     ] {
         assert!(encoding.read(text).is_err(), "{text}");
     }
@@ -314,7 +321,7 @@ async fn a_decimal_is_taken_as_bytes_only_where_it_cannot_be_a_number() {
             is_scripted,
             ..draft(Some(&client), None, &[("value", &value), ("value_encoding", encoding)])
         };
-        let stored = draft.record().await.ok().and_then(|record| record.value);
+        let stored = draft.record(&mut Vec::new()).await.ok().and_then(|record| record.value);
         assert_eq!(stored, cents.map(|cents| payment(&cents.to_be_bytes()).into()), "{amount} {encoding}");
     }
 }
@@ -334,10 +341,11 @@ async fn an_edited_copy_keeps_its_schema_its_message_and_the_place_of_its_id() {
         let original = || decoded(&client, record(b"k", &value(7), &headers));
         check(&original().await, "field", "order_id=7; orderId=7; order_id<10", "orderId=8");
         let edit = ("value", r#"{"order_id": 9}"#);
-        let copy = draft(Some(&client), Some(original().await), &[edit]).record().await.unwrap();
+        let copy =
+            draft(Some(&client), Some(original().await), &[edit]).record(&mut Vec::new()).await.unwrap();
         assert_eq!((copy.value.unwrap().to_vec(), copy.headers.len()), (value(9), headers.len()));
         let latest = draft(Some(&client), Some(original().await), &[edit, ("value_encoding", "schema")])
-            .record()
+            .record(&mut Vec::new())
             .await
             .unwrap();
         assert_eq!((&*latest.value.unwrap(), latest.headers.len()), (&[0, 0, 0, 0, 2, 2, 2, 8, 9][..], 0));
@@ -355,8 +363,46 @@ fn a_shown_amount_is_found_and_written_exactly() {
         let amount = shown_json::tokens(&shown).nth(3).unwrap();
         check(&read(), "field", &format!("amount = {amount}"), &format!("amount = {amount}1; amount > {amount}"));
         let typed = draft(Some(&client), None, &[("value", &shown), ("value_encoding", "schema")]);
-        prop_assert_eq!(runtime.block_on(typed.record()).unwrap().value.unwrap(), stored);
+        prop_assert_eq!(runtime.block_on(typed.record(&mut Vec::new())).unwrap().value.unwrap(), stored);
     });
+}
+
+#[tokio::test]
+async fn a_message_is_chosen_or_questioned() {
+    let (_mock, client) = registry("PROTOBUF", &["message A {} message B {}"]).await;
+    let typed = |name| {
+        draft(Some(&client), None, &[("value", "{}"), ("value_encoding", "schema"), ("value_type", name)])
+    };
+    let mut warnings = Vec::new();
+    assert_eq!(typed("B").record(&mut warnings).await.unwrap().value.unwrap()[5..], [2, 2]);
+    assert!(warnings.is_empty());
+    typed("").record(&mut warnings).await.unwrap();
+    assert!(warnings.concat().contains("A, B"), "{warnings:?}");
+}
+
+#[test]
+fn durations_are_ordered_by_their_length() {
+    let read = read(b"", r#"{"took": "120s", "iso": "PT9S", "code": "1d", "state": "timeout"}"#);
+    let found = "took > 5s; took = 2m; took <= 120.000s; took > -1s; iso < 10s; code = 1d; state != 5s";
+    check(&read, "field", found, "took < 9s; took != 2m; took > 5; code = 24h; state > 5s");
+}
+
+#[test]
+fn a_row_shows_what_matched_in_a_long_value() {
+    let excerpt = |name, text, value| filter(name, text).unwrap().excerpt(&read(b"", value));
+    assert_eq!(excerpt("field", "items.sku = a and zip > 9", ORDER).unwrap(), r#"sku: "a", zip: "090""#);
+    assert!(excerpt("q", "PEACE", ORDER).unwrap().contains("war and peace"));
+    assert_eq!(excerpt("field", "n = 1", r#"{"n": 1}"#), None);
+}
+
+#[test]
+fn springs_dead_letter_offset_is_a_number() {
+    for (bytes, shown) in [(&935_i64.to_be_bytes(), "935"), (b"12345678", "12345678")] {
+        let record = record(b"", b"", &[("kafka_dlt-original-offset", Some(bytes))]);
+        let read = Read { record, key: None, value: None };
+        check(&read, "header", &format!("kafka_dlt-original-offset={shown}"), "kafka_dlt-original-offset=1");
+        assert_eq!(row(read).headers[0].value.shown().text, shown);
+    }
 }
 
 fn bytes() -> impl Strategy<Value = Vec<u8>> {

@@ -15,6 +15,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::document::{Contents, TopicSeed};
+use super::encoding::{AS_TYPED, Encoding, Serializers};
 use super::limits::{Config, Limits};
 use super::plan::TopicPlan;
 use super::topics;
@@ -26,6 +27,7 @@ use klamm_client::failure::Failure;
 use klamm_client::groups;
 use klamm_client::reader::{Reader, extents};
 use klamm_registry::TOPIC;
+use klamm_registry_client::Client;
 pub use state::is_marker;
 use state::{Ids, State};
 pub(super) use subjects::{Subject, subject};
@@ -44,6 +46,8 @@ pub(super) struct SchemaPlan<'a> {
     subjects: &'a [Subject<'a>],
     /// True if a subject lacks something.
     pub(super) has_writes: bool,
+    /// The registry as it will be after the writes.
+    pub(super) registry: Arc<Client>,
     now_ms: TimestampMs,
 }
 
@@ -119,7 +123,7 @@ impl<'a> SchemaPlan<'a> {
         let topic = plans.iter().find(|plan| plan.seed.name == TOPIC);
         let mut of_file = State::default();
         if let Some(source) = topic.and_then(|plan| plan.seed.source.as_ref()) {
-            for record in source.records(now_ms)? {
+            for record in source.records(now_ms, &AS_TYPED)? {
                 let (_, record) = record?;
                 of_file.apply(record.key.as_deref(), record.value.as_deref());
             }
@@ -130,9 +134,11 @@ impl<'a> SchemaPlan<'a> {
             is_continued: topic.is_some_and(|plan| plan.is_complete),
             subjects: &contents.subjects,
             has_writes: false,
+            registry: State::default().into_client(),
             now_ms,
         };
-        if plan.dumped.is_none() && plan.subjects.is_empty() {
+        let encodes = contents.topics.iter().any(|topic| topic.encodings.contains(&Some(Encoding::Schema)));
+        if plan.dumped.is_none() && plan.subjects.is_empty() && !encodes {
             return Ok(plan);
         }
         let mut log = Log::read(cluster).await.map_err(failed)?;
@@ -146,7 +152,26 @@ impl<'a> SchemaPlan<'a> {
         if plan.has_writes {
             log.check_writable(cluster).await.map_err(failed)?;
         }
+        plan.registry = log.state.into_client();
         Ok(plan)
+    }
+
+    /// Records are encoded with the ids that the plan expects, which another client may have taken before [`Self::write`].
+    pub(super) async fn check_encoded(
+        &self,
+        cluster: &Arc<Cluster>,
+        plans: &[TopicPlan<'_>],
+    ) -> Result<(), Failure> {
+        if plans.iter().all(|plan| plan.serializers.ids() == [None; 2]) {
+            return Ok(());
+        }
+        let registry = Log::read(cluster).await?.state.into_client();
+        for TopicPlan { seed, serializers, .. } in plans {
+            if Serializers::new(seed, self.subjects, &registry).await?.ids() != serializers.ids() {
+                return Err(Failure::Failed("another client registered a schema during the seed".to_owned()));
+            }
+        }
+        Ok(())
     }
 
     fn check_ids(&self, state: &State) -> Result<(), Failure> {
@@ -213,5 +238,7 @@ fn new_topic<'a>(subject: &Subject<'a>, replicas: i16) -> TopicSeed<'a> {
         load_config: Config::new(),
         partitioner: Partitioner::Murmur2,
         source: None,
+        encodings: [None; 2],
+        types: [None; 2],
     }
 }

@@ -1,13 +1,16 @@
 //! The state of a registry after some records of `_schemas`, and the records that a file's subjects add to it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use super::Subject;
 use super::subjects::Version;
-use klamm_registry::{Applied, Level, Record, Registry, Request, Settings};
+use klamm_registry::{Applied, Level, Record, Registry, Request, Response, Settings};
+use klamm_registry_client::{Client, InProcess};
 
 /// The schemas by context and id.
 pub(super) type Ids = BTreeMap<(String, i64), Identity>;
@@ -43,7 +46,36 @@ pub fn is_marker(key: Option<&[u8]>) -> bool {
     State::default().registry.apply(key, None, 0, 0) == Ok(Applied::Marker)
 }
 
+impl InProcess for State {
+    fn respond(&self, path: &str, query: &str, body: Option<Vec<u8>>) -> BoxFuture<'_, (u16, Vec<u8>)> {
+        let method = if body.is_some() { "POST" } else { "GET" };
+        let (response, _) = self.answer(&Request {
+            method,
+            path,
+            query,
+            body: &body.unwrap_or_default(),
+            ..Request::default()
+        });
+        Box::pin(std::future::ready((response.status, response.body.into_bytes())))
+    }
+}
+
 impl State {
+    /// A client whose requests change nothing.
+    pub(super) fn into_client(self) -> Arc<Client> {
+        Arc::new(Client::in_process(Arc::new(self)))
+    }
+
+    fn answer(&self, request: &Request<'_>) -> (Response, Vec<Record>) {
+        match self.registry.operation(request) {
+            Ok(operation) => {
+                let decision = self.registry.decide(&operation, &|_| true);
+                (decision.response, decision.records)
+            }
+            Err(response) => (response, Vec::new()),
+        }
+    }
+
     /// Skips a record that it cannot read, as registries do.
     pub(super) fn apply(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) {
         let _ = self.registry.apply(key, value, self.registry.next_offset(), 0);
@@ -57,14 +89,8 @@ impl State {
         body: &str,
     ) -> Result<(Value, Vec<Record>), String> {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        let request = Request { method, path, query, body: body.as_bytes(), ..Request::default() };
-        let (response, records) = match self.registry.operation(&request) {
-            Ok(operation) => {
-                let decision = self.registry.decide(&operation, &|_| true);
-                (decision.response, decision.records)
-            }
-            Err(response) => (response, Vec::new()),
-        };
+        let (response, records) =
+            self.answer(&Request { method, path, query, body: body.as_bytes(), ..Request::default() });
         let body: Value = serde_json::from_str(&response.body).map_err(|error| error.to_string())?;
         if response.status != 200 {
             return Err(body["message"].as_str().unwrap_or_default().to_owned());

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::state::{State, is_marker};
 use crate::document;
+use crate::encoding::Serializers;
 use crate::yaml::Tree;
 
 const ORDERS: &str = "
@@ -177,4 +178,46 @@ fn ids_are_read_beyond_the_first_page() {
 fn the_highest_id_is_no_marker() {
     assert!(is_marker(Some(br#"{"keytype":"NOOP","magic":0}"#)));
     assert!(!is_marker(Some(br#"{"keytype":"NOOP","highestIdOf":".","magic":0}"#)) && !is_marker(None));
+}
+
+/// The first value of a topic that has two messages, and whether it gets a warning.
+async fn first_value(settings: &str, value: &str) -> Result<(Vec<u8>, bool), String> {
+    let text = format!(
+        "schemas: {{ t-value: {{ type: PROTOBUF, schema: 'message A {{}} message B {{ optional string text = 1; }}' }} }}\n\
+         topics: {{ t: {{ records: [{{ value: {value} }}], {settings} }} }}"
+    );
+    let tree = Tree::parse("seed.yaml", &text)?;
+    let contents = document::contents(&tree, Path::new("."))?;
+    let serializers =
+        Serializers::new(&contents.topics[0], &contents.subjects, &seeded(&text).into_client()).await;
+    let serializers = serializers.map_err(|failure| failure.to_string())?;
+    let source = contents.topics[0].source.as_ref().expect("records");
+    let first = source.records(0, &serializers).expect("a list").next().expect("a record");
+    let (_, record) = first.map_err(|failure| failure.to_string())?;
+    Ok((record.value.clone().unwrap_or_default().into(), serializers.unused_schema(1, &record).is_some()))
+}
+
+#[tokio::test]
+async fn records_are_encoded_with_their_schema_or_get_a_warning() {
+    let named = "value_encoding: schema, value_type: B";
+    for (settings, value, bytes, warns) in [
+        (named, "{ text: a }", &b"\0\0\0\0\x01\x02\x02\x0a\x01a"[..], false),
+        (named, "{ base64: aGk= }", b"hi", false),
+        (named, "null", b"", false),
+        ("", "{}", b"{}", true),
+        ("", "{ base64: AAAAAAEA }", b"\0\0\0\0\x01\0", false),
+        ("value_encoding: text", "{}", b"{}", false),
+        ("value_encoding: int16", "7", b"\0\x07", false),
+    ] {
+        assert_eq!(first_value(settings, value).await, Ok((bytes.to_vec(), warns)), "{settings} {value}");
+    }
+    for (settings, words) in [
+        (named, "line 2: value: it does not match"),
+        ("value_encoding: schema", "name one in value_type"),
+        ("key_encoding: schema", "no subject t-key"),
+        ("value_type: B", "needs value_encoding"),
+    ] {
+        let error = first_value(settings, "{ n: 1 }").await.expect_err(settings);
+        assert!(error.contains(words), "{error}");
+    }
 }

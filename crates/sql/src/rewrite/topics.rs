@@ -94,6 +94,7 @@ impl<'a> Rewriter<'a> {
         let origin = Some(Origin { table: table.name.clone(), sql: name.clone() });
         let of = |kind| Term { origin: origin.clone(), ..Term::new(format!("{}.{name}", table.label), kind) };
         let document = Document::of(table.source, types);
+        let is_chosen = |shape| types.is_some_and(|types| types.is_chosen && types.shapes == [shape]);
         match stored {
             Stored::Partition | Stored::Offset => of(Type::Integer),
             Stored::Timestamp => of(Type::MILLISECONDS),
@@ -102,6 +103,12 @@ impl<'a> Rewriter<'a> {
                 exact: Some(of(Type::Blob).into()),
                 ..of(Type::Blob).wrap("klamm_binary(", ")", Type::Integer)
             },
+            Stored::Key | Stored::Value if is_chosen(Shape::Integer) => {
+                of(Type::Any).wrap("CAST(klamm_unless_blob(", ") AS INTEGER)", Type::Integer)
+            }
+            Stored::Key | Stored::Value if is_chosen(Shape::Float) => {
+                of(Type::Any).wrap("CAST(nullif(klamm_unless_blob(", "), 'null') AS REAL)", Type::Real)
+            }
             Stored::Key | Stored::ValueText => {
                 let has_times = document.kinds() & (DATE | TIMESTAMP) != 0;
                 Term { document, ..of(Type::Text).loose(has_times) }

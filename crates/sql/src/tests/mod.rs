@@ -1,5 +1,6 @@
 //! Queries on records in memory. `integration/tests/it/sql.rs` reads them from a broker.
 
+mod deserializers;
 mod plain;
 mod types;
 
@@ -60,7 +61,7 @@ async fn compute(context: &Context, sql: &str, batches: &Batches, bounds: &Bound
     let (mut worker, sources) = Worker::start(sql, context.limits).await?;
     let mut inputs = Vec::new();
     for source in &sources {
-        let mut loader = Loader::new(&mut worker, source, None);
+        let mut loader = Loader::new(&mut worker, source, None, bounds.deserializers.of(&source.topic));
         loader.resolve_as(
             records(&source.topic)
                 .iter()
@@ -178,7 +179,8 @@ async fn a_brief_outage_of_the_registry_loses_no_types() {
     mock.register("t-value", &json!({"schema": decimal.to_string()}));
     let batch = batch(&[(0, None, Some(&SchemaId::Id(1).prefix(&[2, 1])[..]))]);
     let record = batch.records().expect("records").next().expect("a record").expect("a valid record");
-    let mut contents = Contents::new(Some(mock.client(&[]).await), "t", Part::Value, Reading::AsWritten);
+    let mut contents =
+        Contents::new(Some(mock.client(&[]).await), "t", Part::Value, Reading::AsWritten, None);
     contents.decode(&record, usize::MAX).await.expect_err("an outage");
     contents.decode(&record, usize::MAX).await.expect("a value");
     assert_eq!(contents.shapes().await.expect("shapes"), [Shape::Decimal(Some(2))]);

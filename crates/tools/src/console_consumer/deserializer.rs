@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use crate::java::{double, float};
 use klamm_client::client_config::Properties;
 use klamm_client::failure::Failure;
+use klamm_registry_client::Scalar;
 
 /// Settings of deserializers, which follow `key.deserializer.` and the like.
 pub(super) const SETTINGS: [&str; 6] =
@@ -18,9 +19,8 @@ const ENCODING: &str = "deserializer.encoding";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Deserializer {
     Raw,
-    Short,
-    Integer,
-    Long,
+    Scalar(Scalar),
+    /// These two are printed as Java does.
     Float,
     Double,
     Boolean,
@@ -70,13 +70,16 @@ impl Deserializer {
 
     /// The deserializer of a class, or of a serde.
     fn plain(class: &str) -> Result<Self, Failure> {
+        if let Ok(scalar) = class.parse() {
+            return Ok(Self::Scalar(scalar));
+        }
         let name =
             class.trim_start_matches("org.apache.kafka.common.serialization.").trim_start_matches("Serdes$");
         match name.trim_end_matches("Deserializer").trim_end_matches("Serde") {
             "String" | "ByteArray" | "ByteBuffer" | "UUID" => Ok(Self::Raw),
-            "Short" => Ok(Self::Short),
-            "Integer" => Ok(Self::Integer),
-            "Long" => Ok(Self::Long),
+            "Short" => Ok(Self::Scalar(Scalar::Int16)),
+            "Integer" => Ok(Self::Scalar(Scalar::Int32)),
+            "Long" => Ok(Self::Scalar(Scalar::Int64)),
             "Float" => Ok(Self::Float),
             "Double" => Ok(Self::Double),
             "Boolean" => Ok(Self::Boolean),
@@ -87,7 +90,8 @@ impl Deserializer {
             ))),
             _ => Err(Failure::Usage(format!(
                 "{class}: klamm cannot load Java classes; of Kafka's it has the deserializers for String, Short, \
-                 Integer, Long, Float, Double, Boolean, UUID, Bytes, TimeWindowed and SessionWindowed"
+                 Integer, Long, Float, Double, Boolean, UUID, Bytes, TimeWindowed and SessionWindowed. Its own are {}",
+                Scalar::ALL.map(Scalar::name).join(", ")
             ))),
         }
     }
@@ -101,9 +105,7 @@ impl Deserializer {
         };
         let text = match self {
             Self::Raw => return Ok(Cow::Borrowed(bytes)),
-            Self::Short => i16::from_be_bytes(bytes.try_into().map_err(|_| wrong())?).to_string(),
-            Self::Integer => i32::from_be_bytes(bytes.try_into().map_err(|_| wrong())?).to_string(),
-            Self::Long => i64::from_be_bytes(bytes.try_into().map_err(|_| wrong())?).to_string(),
+            Self::Scalar(scalar) => scalar.show(bytes).ok_or_else(|| scalar.mismatch(bytes))?,
             Self::Float => float(f32::from_be_bytes(bytes.try_into().map_err(|_| wrong())?)),
             Self::Double => double(f64::from_be_bytes(bytes.try_into().map_err(|_| wrong())?)),
             Self::Boolean => (u8::from_be_bytes(bytes.try_into().map_err(|_| wrong())?) != 0).to_string(),

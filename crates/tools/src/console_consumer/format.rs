@@ -53,7 +53,8 @@ pub(crate) struct Format {
     /// Properties file with the settings of --formatter-property
     #[arg(long, value_name = "FILE")]
     formatter_config: Option<PathBuf>,
-    /// Deserializer of keys, such as org.apache.kafka.common.serialization.LongDeserializer
+    /// Deserializer of keys: text, hex, int16, int32, int64, float, double, uuid, or a class such as
+    /// org.apache.kafka.common.serialization.LongDeserializer
     #[arg(long, value_name = "CLASS")]
     key_deserializer: Option<String>,
     /// Deserializer of values

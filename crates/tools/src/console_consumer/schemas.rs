@@ -3,14 +3,14 @@
 use std::io::{self, Write as _};
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use crate::serde_properties::{take_class, take_flag, take_idle, take_others, take_strategy};
 use klamm_client::client_config::{Properties, value};
 use klamm_client::failure::Failure;
 use klamm_protocol::batch::RecordView;
-use klamm_registry::{Part, SchemaId, Strategy};
-use klamm_registry_client::{Client, Decoder, Notation, Settings, Source, part_name};
+use klamm_registry::{Part, Strategy};
+use klamm_registry_client::{
+    Client, Decoder, Deserialized, Deserializer, Notation, Settings, Source, part_name, schema_header,
+};
 
 /// The settings of keys or of values.
 #[derive(Clone, Copy)]
@@ -34,12 +34,18 @@ impl Side {
     }
 }
 
+enum Reader {
+    /// Leaves what has no schema id as it is.
+    Plain(Box<Deserializer>),
+    /// Refuses it, like Confluent's formatters.
+    Confluent(Box<Decoder>),
+}
+
 pub(super) struct Schemas {
-    decoder: Decoder,
-    notation: Notation,
-    /// `None` if keys have a `key.deserializer`.
+    reader: Reader,
+    /// `None` if they have a deserializer.
     key: Option<Side>,
-    value: Side,
+    value: Option<Side>,
     /// The separator before a schema's id, if that is printed.
     id_separator: Option<String>,
     /// False without a `headers.deserializer`, as in Confluent's formatters.
@@ -52,10 +58,12 @@ impl Schemas {
     pub(super) fn plain(client: Arc<Client>, properties: &Properties) -> Self {
         let side = Side { strategy: Strategy::TopicName, ignores_header: false };
         Self {
-            decoder: Decoder::new(client, false),
-            notation: Notation::Plain,
+            reader: Reader::Plain(Box::new(Deserializer {
+                decoder: Some(Decoder::new(client, false)),
+                history: None,
+            })),
             key: value(properties, "key.deserializer").is_none().then_some(side),
-            value: side,
+            value: value(properties, "value.deserializer").is_none().then_some(side),
             id_separator: None,
             prints_header_values: true,
             skips_errors: false,
@@ -86,16 +94,18 @@ impl Schemas {
         let validates = take_flag(properties, "json.fail.invalid.schema", true)?;
         Ok(Self {
             key: value(properties, "key.deserializer").is_none().then_some(key),
-            value: Side::take(properties, Part::Value)?,
+            value: Some(Side::take(properties, Part::Value)?),
             id_separator: take_flag(properties, "print.schema.ids", false)?.then_some(id_separator),
             prints_header_values,
             skips_errors: take_flag(properties, "skip.message.on.error", false)?,
-            notation: Notation::Confluent,
-            decoder: Decoder::new(Arc::new(Client::new(settings).await?), validates),
+            reader: Reader::Confluent(Box::new(Decoder::new(
+                Arc::new(Client::new(settings).await?),
+                validates,
+            ))),
         })
     }
 
-    /// The text of a key or value, with its id; `None` for a key that has no schema.
+    /// The text of a key or value, with its id; `None` for one that has no schema.
     pub(super) async fn text(
         &mut self,
         topic: &str,
@@ -104,23 +114,33 @@ impl Schemas {
         null: &[u8],
     ) -> Result<Option<Vec<u8>>, Failure> {
         // Confluent's formatters do not apply null.literal to the id of a value.
-        let (side, bytes, null_id) = match (part, self.key) {
-            (Part::Key, None) => return Ok(None),
-            (Part::Key, Some(side)) => (side, &record.key, null),
-            (Part::Value, _) => (self.value, &record.value, &b"null"[..]),
+        let (side, bytes, null_id) = match part {
+            Part::Key => (self.key, &record.key, null),
+            Part::Value => (self.value, &record.value, &b"null"[..]),
         };
+        let Some(side) = side else { return Ok(None) };
         let (mut text, id) = match bytes {
             None => (null.to_vec(), null_id.to_vec()),
             Some(bytes) => {
-                let named =
-                    record.headers().filter(|(name, _)| !side.ignores_header && name == part.header());
-                let header: Option<Bytes> = named.last().and_then(|(_, value)| value);
-                if self.notation == Notation::Plain && header.is_none() && !SchemaId::is_at_start(bytes) {
-                    return Ok(None);
-                }
-                let source = Source { topic, part, strategy: side.strategy, header: header.as_deref() };
-                let decoded = self.decoder.decode_as(source, bytes, self.notation).await;
-                let (decoded, _) =
+                let decoded = match &mut self.reader {
+                    Reader::Plain(deserializer) => {
+                        match deserializer.read(topic, record, part, Notation::Plain).await {
+                            Ok(Deserialized::Registered { decoded, .. }) => Ok(decoded),
+                            Ok(_) => return Ok(None),
+                            Err(error) => Err(error),
+                        }
+                    }
+                    Reader::Confluent(decoder) => {
+                        let header = schema_header(record, part).filter(|_| !side.ignores_header);
+                        decoder
+                            .decode(
+                                Source { topic, part, strategy: side.strategy, header: header.as_deref() },
+                                bytes,
+                            )
+                            .await
+                    }
+                };
+                let decoded =
                     decoded.map_err(|error| error.map(|text| format!("{}: {text}", part_name(part))))?;
                 (decoded.json.into_bytes(), decoded.id.to_string().into_bytes())
             }
@@ -166,6 +186,20 @@ mod tests {
             (&ids, BatchBuilder::new().record(0, None, None), "NIL#NIL|NIL#null"),
         ] {
             assert_eq!(texts(&mock, pairs, batch).await.expect("decoded"), expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_deserializer_takes_the_place_of_the_registry() {
+        let mock = Mock::start().await;
+        mock.register("t-key", &json!({"schema": r#""int""#}));
+        let mut schemas =
+            Schemas::plain(mock.client(&[]).await, &mock.properties(&[("value.deserializer", "hex")]));
+        let seven = Some(&b"\0\0\0\0\x01\x0e"[..]);
+        let batch = BatchView::first(&BatchBuilder::new().record(0, seven, seven).build()).expect("a batch");
+        let record = batch.records().expect("records").next().expect("one").expect("valid");
+        for (part, expected) in [(Part::Key, Some(b"7".to_vec())), (Part::Value, None)] {
+            assert_eq!(schemas.text("t", &record, part, b"").await.expect("decoded"), expected);
         }
     }
 

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_registry_client::Client;
+use klamm_registry_client::{Client, Scalar};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -25,7 +25,7 @@ use klamm_client::failure::Failure;
 use klamm_client::producer::{Delivery, Producer, ProducerConfig, Record};
 use klamm_command::signals::{exit_by, supervise};
 use lines::LineReader;
-use schemas::Schemas;
+use schemas::{Schemas, take_wanted};
 
 /// The reader of Kafka's tool.
 const READER: &str = "org.apache.kafka.tools.LineMessageReader";
@@ -87,6 +87,9 @@ pub(crate) struct Options {
     /// Encodes the plain notation with the topic's schemas.
     #[arg(skip)]
     pub registry: Option<Arc<Client>>,
+    /// The chosen types of keys and of values.
+    #[arg(skip)]
+    pub scalars: [Option<Scalar>; 2],
     /// Format of the lines: parse.key=true, key.separator=\t, parse.headers=true, headers.delimiter=\t,
     /// headers.separator=, headers.key.separator=:, null.marker=NULL, ignore.error=true; with a schema
     /// also schema.registry.url=, value.schema=, value.schema.file=, value.schema.id=, value.refs=, key.schema=,
@@ -164,20 +167,22 @@ impl Options {
 
     /// Runs the tool, with this reader unless `--line-reader` names another.
     pub(crate) async fn produce(self, reader: &str) -> Result<(), Failure> {
-        let of_reader = merged(self.reader_config.as_ref(), &[&self.reader_property, &self.property])?;
+        let mut of_reader = merged(self.reader_config.as_ref(), &[&self.reader_property, &self.property])?;
+        let wanted = if self.registry.is_some() { take_wanted(&mut of_reader)? } else { Default::default() };
         let is_schema = |key: &String| key.starts_with("value.schema") || key.starts_with("key.schema");
         if self.is_strict && self.line_reader.is_none() && of_reader.keys().any(is_schema) {
             return Err(Failure::Usage("a schema needs --line-reader, such as AvroMessageReader".to_owned()));
         }
         let mut reader =
             Reader::new(self.line_reader.as_deref().unwrap_or(reader), of_reader, &self.topic).await?;
-        if let Some(registry) = &self.registry {
-            reader.schemas = Some(Schemas::latest(registry, &self.topic, reader.lines.parses_key).await?);
-        }
         let properties = self.properties()?;
         let client = ClientConfig::new(&properties, "console-producer")?;
         let config = ProducerConfig::new(&properties)?;
         let cluster = Cluster::connect(&Bootstrap::Brokers(self.bootstrap_server.clone()), client).await?;
+        if self.registry.is_some() || self.scalars != [None; 2] {
+            reader.schemas =
+                Some(Box::pin(Schemas::of_topic(&self, &cluster, &wanted, reader.lines.parses_key)).await?);
+        }
         let mut writer =
             Writer { options: &self, cluster, config, reader, lines: Lines::default(), open: None };
         let stopping = CancellationToken::new();
@@ -213,7 +218,8 @@ impl Reader {
 
     /// A blank line is no JSON, so no record is lost.
     fn skips(&mut self, line: &[u8]) -> bool {
-        let is_blank = self.schemas.is_some() && line.iter().all(|byte| *byte == b' ');
+        let is_blank =
+            self.schemas.as_ref().is_some_and(Schemas::takes_json) && line.iter().all(|byte| *byte == b' ');
         is_blank && self.lines.skip(line)
     }
 

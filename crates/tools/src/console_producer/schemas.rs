@@ -1,20 +1,23 @@
 //! Keys and values that are encoded by their schemas (Confluent's `SchemaMessageReader`).
 
+use std::io::{self, Write as _};
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
+use super::Options;
 use crate::options::read_text;
 use crate::serde_properties::{take_class, take_flag, take_idle, take_others, take_strategy};
 use klamm_client::client_config::{Properties, value};
+use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
 use klamm_client::producer::Record;
 use klamm_registry::Part;
 use klamm_registry_client::{
-    Choice, Client, Definition, Encoded, Encoder, Error, Format, Notation, Schema, Settings, Target,
-    part_name,
+    Choice, Client, Definition, Encoded, Encoder, Error, Format, Notation, Scalar, Schema, Selection,
+    Settings, Target, Wanted, part_name, recent,
 };
 
 /// The properties of keys that matter only if those have a schema.
@@ -29,17 +32,15 @@ const OF_KEY_SCHEMA: [&str; 8] = [
     "key.subject.name.strategy",
 ];
 
-enum Keys {
-    Text,
-    /// Big-endian integers of this many bytes.
-    Integers(usize),
+enum Serializer {
+    Scalar(Scalar),
     Encoded(Box<Encoder>),
 }
 
 /// Encodes the text of a record's key and value.
 pub(super) struct Schemas {
-    keys: Keys,
-    values: Encoder,
+    keys: Serializer,
+    values: Serializer,
 }
 
 /// Settings shared by keys and values.
@@ -52,25 +53,64 @@ struct Common<'a> {
     validates: bool,
 }
 
+/// Takes the properties that choose among the registered types of keys and of values.
+pub(super) fn take_wanted(properties: &mut Properties) -> Result<[Wanted; 2], Failure> {
+    let mut take = |part| {
+        let has_strategy = properties.contains_key(&format!("{}.subject.name.strategy", part_name(part)));
+        let name = properties.remove(&format!("{}.schema.full.name", part_name(part)));
+        take_strategy(properties, part)
+            .map(|strategy| Wanted { name, strategy: has_strategy.then_some(strategy) })
+    };
+    Ok([take(Part::Key)?, take(Part::Value)?])
+}
+
 impl Schemas {
-    /// Encodes the plain notation with the topic's latest schemas. Keys without one are text.
-    pub(super) async fn latest(client: &Arc<Client>, topic: &str, has_keys: bool) -> Result<Self, Failure> {
-        let encoder = async |part| {
-            let schema = client.schema_of(topic, part, -1).await?;
-            schema
-                .map(|schema| {
-                    Encoder::new(Arc::clone(client), Target::latest(topic, part, schema.format()), None)
-                })
-                .transpose()
-        };
-        let missing = || {
-            Failure::Failed(format!(
-                "the registry has no subject {topic}-value: register a schema, or leave out --schema-registry"
-            ))
-        };
-        let values = encoder(Part::Value).await?.ok_or_else(missing)?;
-        let keys = if has_keys { encoder(Part::Key).await? } else { None };
-        Ok(Self { values, keys: keys.map_or(Keys::Text, |keys| Keys::Encoded(Box::new(keys))) })
+    /// Encodes as chosen, or else the plain notation with the topic's latest schemas. Keys without one are text.
+    pub(super) async fn of_topic(
+        options: &Options,
+        cluster: &Arc<Cluster>,
+        wanted: &[Wanted; 2],
+        has_keys: bool,
+    ) -> Result<Self, Failure> {
+        let Options { topic, registry, scalars, .. } = options;
+        if !has_keys && scalars[0].is_some() {
+            return Err(Failure::Usage("--key-serializer needs --reader-property parse.key=true".to_owned()));
+        }
+        let mut both = scalars.map(|scalar| Serializer::Scalar(scalar.unwrap_or(Scalar::Text)));
+        for (side, part) in [Part::Key, Part::Value].into_iter().enumerate() {
+            let (name, wanted) = (part_name(part), &wanted[side]);
+            let has_schema = scalars[side].is_none() && (has_keys || part == Part::Value);
+            let Some(client) = registry.as_ref().filter(|_| has_schema) else {
+                if wanted.name.is_some() || wanted.strategy.is_some() {
+                    writeln!(
+                        io::stderr(),
+                        "Warning: no {name}s are written with a schema, so their type and strategy have no effect"
+                    )?;
+                }
+                continue;
+            };
+            let Selection { found, doubt } =
+                client.select(topic, part, wanted, recent(cluster, topic)).await?;
+            let choice = format!("name the type with --reader-property {name}.schema.full.name=NAME");
+            if found.is_none() && part == Part::Value {
+                return Err(Failure::Failed(format!(
+                    "the registry has no subject {topic}-value: register a schema, {choice}, or leave out --schema-registry"
+                )));
+            }
+            if let Some(doubt) = doubt {
+                let effect = if found.is_none() { ", so keys are written as text" } else { "" };
+                writeln!(io::stderr(), "Warning: {doubt}{effect}: {choice}")?;
+            }
+            if let Some((target, _)) = found {
+                both[side] = Serializer::Encoded(Box::new(Encoder::new(Arc::clone(client), target, None)?));
+            }
+        }
+        let [keys, values] = both;
+        Ok(Self { keys, values })
+    }
+
+    pub(super) fn takes_json(&self) -> bool {
+        matches!(self.values, Serializer::Encoded(_))
     }
 
     /// Takes the properties that Kafka's reader does not have, and parses the schemas. It registers nothing.
@@ -96,34 +136,40 @@ impl Schemas {
                 &[&OF_KEY_SCHEMA[..], &["key.serializer"]].concat(),
                 "without parse.key=true",
             )?;
-            Keys::Text
+            Serializer::Scalar(Scalar::Text)
         } else if let Some(class) = properties.remove("key.serializer") {
             take_idle(properties, &OF_KEY_SCHEMA, "with key.serializer")?;
             plain_keys(class.trim())?
         } else {
-            Keys::Encoded(Box::new(common.encoder(properties, Part::Key).await?))
+            Serializer::Encoded(Box::new(common.encoder(properties, Part::Key).await?))
         };
-        Ok(Self { keys, values: common.encoder(properties, Part::Value).await? })
+        Ok(Self {
+            keys,
+            values: Serializer::Encoded(Box::new(common.encoder(properties, Part::Value).await?)),
+        })
     }
 
     pub(super) async fn encode(&mut self, record: &mut Record) -> Result<(), Error> {
-        match (&mut self.keys, &mut record.key) {
-            (Keys::Text, _) | (_, None) => {}
-            (Keys::Integers(bytes), Some(key)) => *key = integer(&String::from_utf8_lossy(key), *bytes)?,
-            (Keys::Encoded(encoder), key) => encode(encoder, Part::Key, key, &mut record.headers).await?,
-        }
+        encode(&mut self.keys, Part::Key, &mut record.key, &mut record.headers).await?;
         encode(&mut self.values, Part::Value, &mut record.value, &mut record.headers).await
     }
 }
 
 async fn encode(
-    encoder: &mut Encoder,
+    serializer: &mut Serializer,
     part: Part,
     data: &mut Option<Bytes>,
     headers: &mut Vec<(String, Option<Bytes>)>,
 ) -> Result<(), Error> {
     let Some(json) = data else { return Ok(()) };
-    let encoded = encoder.encode(&String::from_utf8_lossy(json)).await;
+    let text = String::from_utf8_lossy(json);
+    let encoded = match serializer {
+        Serializer::Encoded(encoder) => encoder.encode(&text).await,
+        Serializer::Scalar(scalar) => scalar
+            .read(&text)
+            .map(|bytes| Encoded { bytes: Some(bytes), header: None })
+            .map_err(|expected| Error::Invalid(expected.to_owned())),
+    };
     let hint = if json.trim_ascii() == b"null" {
         ". For a tombstone, add --reader-property null.marker=null"
     } else {
@@ -136,24 +182,17 @@ async fn encode(
     Ok(())
 }
 
-fn plain_keys(class: &str) -> Result<Keys, Failure> {
+fn plain_keys(class: &str) -> Result<Serializer, Failure> {
     match class.trim_start_matches("org.apache.kafka.common.serialization.") {
-        "StringSerializer" => Ok(Keys::Text),
-        "ShortSerializer" => Ok(Keys::Integers(2)),
-        "IntegerSerializer" => Ok(Keys::Integers(4)),
-        "LongSerializer" => Ok(Keys::Integers(8)),
+        "StringSerializer" => Ok(Serializer::Scalar(Scalar::Text)),
+        "ShortSerializer" => Ok(Serializer::Scalar(Scalar::Int16)),
+        "IntegerSerializer" => Ok(Serializer::Scalar(Scalar::Int32)),
+        "LongSerializer" => Ok(Serializer::Scalar(Scalar::Int64)),
         _ => Err(Failure::Usage(format!(
             "key.serializer={class}: klamm cannot load Java classes; of Kafka's it has the serializers for String, \
              Short, Integer and Long. For keys with a schema, leave it out and set key.schema"
         ))),
     }
-}
-
-fn integer(text: &str, bytes: usize) -> Result<Bytes, Error> {
-    let bits = bytes * 8;
-    let number = text.parse::<i64>().ok().filter(|number| matches!(number >> (bits - 1), 0 | -1));
-    let wrong = || Error::Invalid(format!("key: expected an integer of {bits} bits, as key.serializer says"));
-    Ok(Bytes::copy_from_slice(&number.ok_or_else(wrong)?.to_be_bytes()[8 - bytes..]))
 }
 
 fn take_id(properties: &mut Properties, name: &str) -> Result<Option<i32>, Failure> {

@@ -62,7 +62,7 @@ async fn keys_have_a_schema_or_a_serializer() {
         let record = read(&mock, AVRO, &with(setting), line).await.expect(line);
         assert_eq!((record.key.as_deref(), record.value), (key, None));
     }
-    assert_refused(&mock, AVRO, &with(short), "32768|NIL", "key: expected an integer of 16 bits").await;
+    assert_refused(&mock, AVRO, &with(short), "32768|NIL", "key: expected a 16-bit integer").await;
     assert_refused(&mock, AVRO, &with(("ignore.error", "true")), "", "key schema is missing").await;
 }
 

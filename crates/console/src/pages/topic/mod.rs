@@ -18,6 +18,7 @@ use crate::error::Result;
 use crate::form::{topic_path, url};
 use crate::query::groups::{self as group_query, Logs};
 use crate::query::topics::{self, Partition, Summary, Topic};
+use crate::records::encoding::{Choice, PARAMETERS};
 use crate::ui::format::{bytes, number, optional, some};
 use crate::ui::layout::Section;
 use crate::ui::{self, Paging, Tone};
@@ -59,9 +60,11 @@ fn query(visit: &Visit, topic: &Topic) -> String {
 fn frame(visit: &Visit, topic: &Topic, tab: &str) -> Markup {
     let (path, summary) = (topic_path(&topic.name), topic.summary());
     let may = |operation| visit.session.may(operation, topic.resource());
+    let [keys, values] =
+        PARAMETERS.map(|name| (name, Choice::SQL.parse(&visit.form, name).unwrap_or_default().name()));
     let actions = html! {
         @if may(Operation::Read) {
-            a.button href=(url("/sql", &[("q", &query(visit, topic))])) { "Query with SQL" }
+            a.button href=(url("/sql", &[("q", &query(visit, topic)), keys, values])) { "Query with SQL" }
         }
         @if !topic.is_internal && visit.offers(Operation::Write, topic.resource()) {
             a.button.primary href={ (path) "/produce" } { "Produce a record" }

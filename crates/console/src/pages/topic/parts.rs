@@ -30,7 +30,7 @@ fn encoding_badge(field: &Field) -> Markup {
     html! {
         @if field.payload.is_some() {
             span.badge.info { "Connect" }
-        } @else if field.encoding != Encoding::Text && field.encoding != Encoding::Original {
+        } @else if field.encoding != Encoding::TEXT && field.encoding != Encoding::Original {
             span.badge.warning[field.problem.is_some()] { (field.encoding.name()) }
         } @else if field.problem.is_some() {
             span.badge.warning { "text" }

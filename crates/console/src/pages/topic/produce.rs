@@ -1,6 +1,7 @@
 //! Produces a record from a form: a new one, or a copy of a stored one.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -13,17 +14,21 @@ use crate::error::{Error, Result};
 use crate::form::{Form, STRING_BYTES_MAX, topic_path};
 use crate::query::topics::{self, Topic};
 use crate::records::codec::Codec;
-use crate::records::draft::{Draft, FIELDS, Original, editable, propose};
+use crate::records::draft::{Draft, FIELDS, Original, editable, propose, recent, type_field};
 use crate::records::encoding::{self, Choice, Encoding, PARTS};
 use crate::ui::format::some;
 use crate::ui::layout::{Done, Section};
 use crate::ui::{self, Tone};
 use crate::visit::Visit;
+use klamm_client::cluster::Cluster;
 use klamm_client::producer::{Producer, ProducerConfig, Record, partition_for_key};
 use klamm_registry::Part;
-use klamm_registry_client::part_name;
+use klamm_registry_client::{Selection, Wanted, part_name};
 use klamm_schema::json::Dialect;
 use klamm_security::acl::Operation;
+
+/// Time for which a record without a schema waits for the registry.
+const SCHEMA_CHECK_TIME: Duration = Duration::from_millis(500);
 
 /// A stored record with its partition.
 struct Copied {
@@ -94,6 +99,12 @@ fn render(
                     (ui::select(form, "value_encoding", "Value encoding", &options(Part::Value)))
                     (ui::select(form, "headers_encoding", "Header encoding", &Choice::HEADERS.options()))
                 }
+                @if visit.registry().is_some() {
+                    div.toolbar {
+                        (ui::field(form, "key_type", "Key type, with the latest schema", "Full name of a message or record"))
+                        (ui::field(form, "value_type", "Value type, with the latest schema", "Full name of a message or record"))
+                    }
+                }
                 div.actions { button.primary { "Produce" } a.button href=(path) { "Cancel" } }
             }
         }
@@ -101,29 +112,58 @@ fn render(
     visit.html(failure.map_or(StatusCode::OK, |error| error.status), Section::Topics, title, &content)
 }
 
+fn readable(visit: &Visit, topic: &Topic) -> Option<Arc<Cluster>> {
+    visit.session.may(Operation::Read, topic.resource()).then(|| Arc::clone(&visit.cluster))
+}
+
 /// A form with a sample of each schema that the topic has.
-async fn samples(visit: &Visit, topic: &str) -> Result<Form> {
-    let (mut form, topic) = (Form::default(), topic.to_owned());
+async fn samples(visit: &Visit, topic: &Topic) -> Result<Form> {
+    let (mut form, cluster, topic) = (Form::default(), readable(visit, topic), topic.name.clone());
     let Some(registry) = visit.registry() else { return Ok(form) };
     let filled = visit.scan(async move {
+        let mut doubts = Vec::new();
         for part in PARTS {
-            if let Some(shape) =
-                registry.schema_of(&topic, part, -1).await?.and_then(|schema| schema.shape(None))
+            let Selection { found, doubt } =
+                registry.select(&topic, part, &Wanted::default(), recent(cluster.as_ref(), &topic)).await?;
+            doubts.extend(doubt);
+            if let Some((target, schema)) = found
+                && let Some(shape) = schema.shape(target.message.as_deref())
             {
                 let sample = editable(&shape.sample().to_text(Dialect::Standard), part);
                 propose(&mut form, part_name(part), (sample, Encoding::Schema));
+                form.set_default(type_field(part), target.message.unwrap_or_default());
             }
         }
-        Ok(form)
+        Ok((form, doubts))
     });
-    filled.await
+    let (form, doubts) = filled.await?;
+    doubts.iter().for_each(|doubt| visit.warn(format!("Check the type: {doubt}.")));
+    Ok(form)
+}
+
+/// A request that names no encoding writes text, even if the topic has a schema.
+async fn warn_of_unused_schemas(visit: &Visit, topic: &str, form: &Form) {
+    let Some(registry) = visit.registry() else { return };
+    for (part, parameter) in PARTS.into_iter().zip(encoding::PARAMETERS) {
+        let (name, subject) = (part_name(part), format!("{topic}-{}", part_name(part)));
+        if form.get(name).is_some()
+            && form.get(parameter).is_none()
+            && registry.get::<Vec<i32>>(&["subjects", &subject, "versions"], &[]).await.is_ok()
+        {
+            visit.warn(format!(
+                "The {name} is not encoded with the schema {subject}. Set {parameter} to schema or text."
+            ));
+        }
+    }
 }
 
 pub(crate) async fn form(visit: &Visit, name: &str) -> Result<Response> {
     visit.form.only(&[])?;
     visit.require_form()?;
-    visit.require(Operation::Write, topics::one(visit, name).await?.resource())?;
-    let form = visit.or_warn("the topic's schemas", samples(visit, name).await).unwrap_or_default();
+    let topic = topics::one(visit, name).await?;
+    visit.require(Operation::Write, topic.resource())?;
+    let form =
+        visit.or_warn("the topic's schemas", Box::pin(samples(visit, &topic)).await).unwrap_or_default();
     Ok(render(visit, name, &form, None, None))
 }
 
@@ -210,6 +250,7 @@ async fn submit(visit: &Visit, name: &str, form: &Form, copied: Option<&Copied>)
             topic: topic.name.clone(),
             form: form.clone(),
             registry: visit.registry(),
+            cluster: readable(visit, &topic),
             original: copied.map(|copied| Arc::clone(&copied.original)),
             is_scripted: visit.wants_json && copied.is_none(),
         };
@@ -218,7 +259,18 @@ async fn submit(visit: &Visit, name: &str, form: &Form, copied: Option<&Copied>)
             [Encoding::Schema, Encoding::Confluent].map(Encoding::name).contains(&form.text(name))
         };
         let is_heavy = copied.is_some() || encoding::PARAMETERS.iter().any(has_schema);
-        let mut record = if is_heavy { visit.scan(draft.record()).await? } else { draft.record().await? };
+        let encoded = async move {
+            let mut warnings = Vec::new();
+            Ok((draft.record(&mut warnings).await?, warnings))
+        };
+        let (mut record, warnings) = if is_heavy { visit.scan(encoded).await? } else { encoded.await? };
+        // The page after the redirect could not show it.
+        if !visit.wants_json && !warnings.is_empty() {
+            return Err(Error::invalid(warnings.join(" ")));
+        }
+        warnings.into_iter().for_each(|warning| visit.warn(warning));
+        let _ =
+            tokio::time::timeout(SCHEMA_CHECK_TIME, warn_of_unused_schemas(visit, &topic.name, form)).await;
         let same =
             copied.filter(|copied| topic.name == name && copied.original.read.record.key == record.key);
         record.partition = record.partition.or(same.map(|copied| copied.partition));

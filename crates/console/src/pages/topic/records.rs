@@ -404,6 +404,7 @@ fn render(view: View<'_>, results: &Results, state: State) -> Markup {
                 td.number { (row.offset) }
                 td.key { div.line { (view.preview(&row.key, Part::Key)) } }
                 td.wide { div.line {
+                    @if let Some(matched) = &row.matched { mark.badge.info { (matched) } }
                     (view.preview(&row.value, Part::Value))
                     @if row.header_count > 0 { span.badge { (count(row.header_count, "header")) } }
                 } }

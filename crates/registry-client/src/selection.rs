@@ -1,0 +1,179 @@
+//! Selects the subject and the type in which `klamm produce`, the console and seeds write to a topic.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+
+use super::encoder::subject;
+use super::{
+    Client, Decoder, Deserialized, Deserializer, Error, Format, Notation, Schema, Target, part_name,
+};
+use klamm_client::cluster::Cluster;
+use klamm_client::reader::{Chunks, Outcome, extents};
+use klamm_protocol::batch::RecordView;
+use klamm_registry::{AnySchema, Part, Strategy};
+
+/// Limits on the search for a topic's last records.
+const PARTITIONS_MAX: usize = 16;
+const TAIL_OFFSETS: i64 = 16;
+const FETCH_BYTES: i32 = 64 << 10;
+const BYTES_MAX: usize = 16 << 20;
+const TIME_MAX: Duration = Duration::from_secs(3);
+
+/// A topic's last records, the newest first. They are only read if the registry leaves a choice.
+pub type Recent<'a> = BoxFuture<'a, Vec<RecordView>>;
+
+/// What the user has chosen.
+#[derive(Clone, Debug, Default)]
+pub struct Wanted {
+    /// Full name of a Protobuf message or an Avro record, or the title of a JSON Schema.
+    pub name: Option<String>,
+    pub strategy: Option<Strategy>,
+}
+
+pub struct Selection {
+    /// With the latest schema of its subject; `None` if the topic has no subject.
+    pub found: Option<(Target, Schema)>,
+    /// Why the user should name the type. The caller must warn or refuse.
+    pub doubt: Option<String>,
+}
+
+/// Gives what it could read: a writer may lack the permission, and the topic may not exist yet.
+pub fn recent<'a>(cluster: &'a Arc<Cluster>, topic: &'a str) -> Recent<'a> {
+    Box::pin(async move {
+        let mut records = Vec::new();
+        let _ = tokio::time::timeout(TIME_MAX, Box::pin(read_tails(cluster, topic, &mut records))).await;
+        records.sort_by_key(|record| Reverse((record.timestamp, record.offset)));
+        records
+    })
+}
+
+async fn read_tails(cluster: &Arc<Cluster>, topic: &str, records: &mut Vec<RecordView>) -> Option<()> {
+    // `extents` would wait for a missing topic.
+    cluster.topics(Some(vec![topic.to_owned()])).await.ok()?.first().filter(|found| found.error_code == 0)?;
+    let (mut extents, mut room) = (extents(cluster, topic).await.ok()?, BYTES_MAX);
+    extents.retain(|extent| extent.start < extent.stable);
+    extents.truncate(PARTITIONS_MAX);
+    for extent in extents {
+        let mut chunks = Chunks::new(cluster, topic, extent.topic_id, HashMap::new());
+        let mut left = extent.start.max(extent.stable - TAIL_OFFSETS)..extent.stable;
+        while !left.is_empty() {
+            let chunk = chunks.read(extent.partition.partition, left.start, FETCH_BYTES).await.ok()?;
+            for (batch, _) in chunk.batches.iter().filter(|(_, outcome)| *outcome != Some(Outcome::Aborted)) {
+                // A record keeps its whole batch in memory.
+                let mut bytes = batch.len();
+                for record in batch.records().ok()?.map_while(Result::ok) {
+                    bytes += record.value.as_ref().map_or(0, |value| value.len());
+                    records.extend(left.contains(&record.offset).then_some(record));
+                }
+                room = room.checked_sub(bytes)?;
+            }
+            left.start = chunk.throttle.is_zero().then_some(chunk.next)?;
+        }
+    }
+    Some(())
+}
+
+impl Schema {
+    fn declares(&self, name: &str) -> bool {
+        if self.format() == Format::Protobuf {
+            self.shape(Some(name)).is_some()
+        } else {
+            self.parsed.name().as_deref() == Some(name)
+        }
+    }
+}
+
+impl Client {
+    /// The type of each record that has a schema, unless that has no name.
+    async fn types(
+        self: &Arc<Self>,
+        topic: &str,
+        part: Part,
+        recent: Recent<'_>,
+    ) -> Result<Vec<Option<String>>, Error> {
+        let mut deserializer =
+            Deserializer { decoder: Some(Decoder::guessing(Arc::clone(self))), history: None };
+        let mut types = Vec::new();
+        for record in recent.await {
+            match deserializer.read(topic, &record, part, Notation::Confluent).await {
+                Ok(Deserialized::Registered { writer, .. }) => {
+                    types.push(writer.name().map(str::to_owned).or_else(|| writer.schema.parsed.name()));
+                }
+                Err(error @ Error::Unavailable(_)) => return Err(error),
+                Ok(_) | Err(_) => {}
+            }
+        }
+        Ok(types)
+    }
+
+    /// The type is the wanted one, or else that of the newest record. Its subject is the first of `TOPIC-value`,
+    /// `TOPIC-TYPE` and `TYPE` that declares it.
+    pub async fn select(
+        self: &Arc<Self>,
+        topic: &str,
+        part: Part,
+        wanted: &Wanted,
+        recent: Recent<'_>,
+    ) -> Result<Selection, Error> {
+        let allows = |strategy| wanted.strategy.is_none_or(|only| only == strategy);
+        let found = |strategy, message, schema: Schema| {
+            Some((Target { strategy, message, ..Target::latest(topic, part, schema.format()) }, schema))
+        };
+        let mut own = if allows(Strategy::TopicName) { self.schema_of(topic, part, -1).await? } else { None };
+        let types = match &wanted.name {
+            Some(name) => vec![Some(name.trim().trim_start_matches('.').to_owned())],
+            None if own.as_ref().is_some_and(|schema| schema.format() != Format::Protobuf) => Vec::new(),
+            None => Box::pin(self.types(topic, part, recent)).await?,
+        };
+        let (parts, newest) =
+            (format!("{}s of topic {topic}", part_name(part)), types.first().cloned().flatten());
+        if let Some(name) = &newest {
+            for strategy in [Strategy::TopicName, Strategy::TopicRecordName, Strategy::RecordName] {
+                let schema = match subject(topic, part, strategy, Some(name)) {
+                    _ if strategy == Strategy::TopicName => own.take_if(|schema| schema.declares(name)),
+                    Some(subject) if allows(strategy) => match self.schema_in(&subject, -1).await {
+                        // ACLs cover only the subjects of the strategy in use.
+                        Err(Error::Denied(_)) if wanted.strategy.is_none() => None,
+                        schema => schema?.filter(|schema| schema.declares(name)),
+                    },
+                    Some(_) | None => None,
+                };
+                let Some(schema) = schema else { continue };
+                let names = Vec::from_iter(BTreeSet::from_iter(types.into_iter().flatten()));
+                let doubt = (names.len() > 1).then(|| {
+                    format!("the last {parts} have the types {}, and the default is {name}", names.join(", "))
+                });
+                return Ok(Selection { found: found(strategy, Some(name.clone()), schema), doubt });
+            }
+        }
+        if wanted.name.is_some() || wanted.strategy.is_some() && own.is_none() {
+            return Err(Error::NotFound(match newest {
+                Some(name) => format!(
+                    "no readable subject for the {parts} declares {name}: give a full name, with its package"
+                ),
+                None => {
+                    format!("no subject was found for the {parts}: register a schema, or name their type")
+                }
+            }));
+        }
+        let Some(schema) = own else {
+            let doubt = types
+                .first()
+                .map(|_| format!("the last {parts} have a schema, but no subject was found for them"));
+            return Ok(Selection { found: None, doubt });
+        };
+        let messages =
+            if let AnySchema::Protobuf(file) = &schema.parsed { file.messages() } else { Vec::new() };
+        let doubt = (messages.len() > 1).then(|| {
+            format!(
+                "the {parts} can be any of the messages {}, and the default is the first",
+                messages.join(", ")
+            )
+        });
+        Ok(Selection { found: found(Strategy::TopicName, messages.into_iter().next(), schema), doubt })
+    }
+}
