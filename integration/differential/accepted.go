@@ -25,7 +25,7 @@ var hasSmallPages = requestHas("ResponsePartitionLimit:")
 
 var accepted = []rule{
 	// Logs.
-	{row: restartEpochs, field: `.*\.(Leader|Coordinator)Epoch`, kafka: `[^-]*`, klamm: `[^-]*`, when: func(m *mismatch) bool {
+	{row: restartEpochs, field: `.*\.(Leader|Coordinator)Epoch`, kafka: `[^-]*`, klamm: `0|\[0( 0)*\]`, when: func(m *mismatch) bool {
 		return m.world.hasRestarted && m.kafka != "0" && !strings.HasPrefix(m.field, "OffsetFetch")
 	}},
 	{row: "a retry of a batch before the producer's last five", field: `Produce.*ErrorCode`,
@@ -82,6 +82,8 @@ var accepted = []rule{
 		}},
 	{row: "the first member of a streams group that only had offsets", field: "StreamsGroupHeartbeat.EndpointInformationEpoch",
 		kafka: "1", klamm: "0", diverges: true, when: func(m *mismatch) bool { return m.inKafka.child("MemberEpoch").value == "2" }},
+	{row: "StreamsGroupDescribe after a group's first heartbeat or a restart", field: `StreamsGroupDescribe.*Topics.NumPartitions`,
+		kafka: "0", klamm: `\d+`},
 	{row: "the lag of a share group that skips aborted records", field: `DescribeShareGroupOffsets.*Lag`, kafka: `\d+`, klamm: `\d+`,
 		when: func(m *mismatch) bool {
 			difference := number(m.kafka) - number(m.klamm)

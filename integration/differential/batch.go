@@ -128,7 +128,8 @@ func decodeBatches(raw []byte) (batches []*batch) {
 			break
 		}
 		b := &batch{}
-		b.isCorrupt = b.ReadFrom(raw[:size]) != nil || !b.decodeRecords() || uint32(b.CRC) != crc32.Checksum(raw[checksumEnd:size], castagnoli)
+		b.isCorrupt = b.ReadFrom(raw[:size]) != nil || b.Magic != 2 || !b.decodeRecords() ||
+			uint32(b.CRC) != crc32.Checksum(raw[checksumEnd:size], castagnoli)
 		batches, raw = append(batches, b), raw[size:]
 	}
 	return batches
@@ -148,7 +149,7 @@ func (b *batch) decodeRecords() bool {
 		}
 		b.records, body = append(b.records, r), body[end:]
 	}
-	return err == nil
+	return err == nil && len(b.records) == int(b.NumRecords)
 }
 
 // abortedBatches tells which batches a read_committed consumer skips, by the algorithm of the Java consumer.

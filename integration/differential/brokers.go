@@ -194,7 +194,15 @@ func (b *broker) checkRunning(when string) {
 func (b *broker) stop(signal syscall.Signal) {
 	if b.process != nil && b.process.Signal(syscall.Signal(0)) == nil {
 		syscall.Kill(-b.process.Pid, signal)
-		<-b.exited
+		var timeout <-chan time.Time
+		if signal != syscall.SIGKILL {
+			timeout = time.After(15 * time.Minute)
+		}
+		select {
+		case <-b.exited:
+		case <-timeout:
+			fail("%s does not shut down:\n%s", b.name, b.endOfLog())
+		}
 	}
 }
 

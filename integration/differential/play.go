@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"regexp"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -96,6 +97,7 @@ func (g *game) advance(after restartKind) restartKind {
 		g.kafka.run(s.action, s.seed)
 		g.klamm.run(s.action, s.seed)
 		if !g.compareStep() {
+			g.compareRecordsAfterRead()
 			break
 		}
 	}
@@ -104,6 +106,26 @@ func (g *game) advance(after restartKind) restartKind {
 		w.disconnect()
 	}
 	return noRestart
+}
+
+var readsLog = regexp.MustCompile(`^(Fetch|ListOffsets|OffsetForLeaderEpoch|DescribeProducers|DescribeLogDirs)\.`)
+
+// compareRecordsAfterRead replaces a difference in a read, which could pass as a matter of timing, with one in the stored records.
+func (g *game) compareRecordsAfterRead() {
+	first, compared := g.difference, g.compared
+	if first == nil || first.isSerious() || !readsLog.MatchString(first.field) {
+		return
+	}
+	for _, w := range []*world{g.kafka, g.klamm} {
+		w.run(func(w *world) {
+			for _, p := range w.partitions() {
+				w.compareRecords(p)
+			}
+		}, 0)
+	}
+	if g.difference = nil; g.compareStep() {
+		g.difference, g.compared = first, compared
+	}
 }
 
 // compareStep returns false if the states of the brokers may differ from here on.

@@ -57,7 +57,8 @@ var groupSteps = weighted{{120, (*world).commit}, {25, (*world).commitInTransact
 	{90, (*world).fetchOffsets}, {30, (*world).deleteOffsets}, {10, (*world).deleteGroup}, {120, (*world).describeGroup}, {4, (*world).listGroups}}
 
 var profiles = []*profile{
-	{name: "log", hasOddBatches: true, steps: weighted{{280, (*world).produce}, {40, (*world).pipeline}, {150, (*world).fetch},
+	{name: "log", hasOddBatches: true, setUp: (*world).wakeFetch, steps: weighted{
+		{280, (*world).produce}, {40, (*world).pipeline}, {150, (*world).fetch},
 		{150, (*world).fetchInSession}, {200, (*world).listOffsets}, {30, (*world).deleteRecords}, {10, (*world).reinitProducer},
 		{40, (*world).endTransaction}, {60, (*world).describeLog}, {8, (*world).configureLog}, {2, (*world).recreateTopic}}},
 	{name: "transactions", steps: weighted{{220, (*world).produce}, {40, (*world).reinitProducer}, {130, (*world).endTransaction},

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -17,10 +18,16 @@ import (
 // random ids, and are only printed.
 const witnesses = 4
 
-// isSerious is true for a difference that fails the run at once: in stored records or offsets, or a step that klamm did not complete.
+// The fields in which a lost, repeated or changed record shows first.
+var showsRecords = regexp.MustCompile(`^(Produce.*BaseOffset|Fetch.*(HighWatermark|Header|Digest|Marker))$`)
+
+// isSerious is true for a difference that fails the run at once: in stored records or offsets, in a permission, or a step that klamm
+// did not complete.
 func (m *mismatch) isSerious() bool {
 	isStored := strings.HasPrefix(m.field, allRecords) || strings.HasPrefix(m.field, "OffsetFetch") && !strings.HasSuffix(m.field, "ErrorCode")
-	return isStored || m.klamm == noResponse || m.kafka == completed
+	isLost := m.kafka == noError && (m.klamm == "OUT_OF_ORDER_SEQUENCE_NUMBER" && !m.exchange.isRetry || m.klamm == "OFFSET_OUT_OF_RANGE")
+	isForbidden := strings.HasSuffix(m.kafka, "AUTHORIZATION_FAILED") && m.klamm == noError
+	return isStored || isLost || isForbidden || showsRecords.MatchString(m.field) || m.klamm == noResponse || m.kafka == completed
 }
 
 // A search holds the shortest sequence so far that shows a difference.
@@ -42,7 +49,9 @@ func (p *pair) investigate(suspects []*outcome, totals *summary) {
 	frequent := slices.DeleteFunc(slices.Clone(suspects), isRare)
 	rare := slices.DeleteFunc(suspects, func(o *outcome) bool { return !isRare(o) })
 	for range witnesses - 1 {
-		rare = p.repeatable(rare, totals)
+		var serious []*outcome
+		rare, serious = p.repeatable(rare, totals)
+		frequent = append(frequent, serious...)
 	}
 	var searches []*search
 	for _, o := range slices.Concat(frequent, rare) {
@@ -53,12 +62,12 @@ func (p *pair) investigate(suspects []*outcome, totals *summary) {
 	p.shrink(slices.Clone(searches))
 	for _, s := range searches {
 		totals.failures++
-		s.best.print(fmt.Sprintf("Difference in %d sequences", occurrences[s.best.difference.signature()]), 40)
+		s.best.print(fmt.Sprintf("Difference in %d sequences", max(1, occurrences[s.best.difference.signature()])), 40)
 	}
 }
 
-// repeatable returns the outcomes whose difference shows again, and prints the others.
-func (p *pair) repeatable(suspects []*outcome, totals *summary) (confirmed []*outcome) {
+// repeatable returns the outcomes whose difference shows again, and prints the others. It also returns replays with a serious one.
+func (p *pair) repeatable(suspects []*outcome, totals *summary) (confirmed, serious []*outcome) {
 	var attempts []*sequence
 	for _, o := range suspects {
 		attempts = append(attempts, o.played())
@@ -66,12 +75,14 @@ func (p *pair) repeatable(suspects []*outcome, totals *summary) (confirmed []*ou
 	for i, again := range p.replay(attempts) {
 		if again.differsLike(suspects[i]) {
 			confirmed = append(confirmed, suspects[i])
+		} else if again.difference != nil && again.difference.isSerious() {
+			serious = append(serious, again)
 		} else {
 			totals.unrepeatable++
 			suspects[i].print("Not repeatable", 5)
 		}
 	}
-	return confirmed
+	return confirmed, serious
 }
 
 // cost orders outcomes by the time of a replay.

@@ -44,6 +44,20 @@ func (w *world) fetch() {
 		"MaxWaitMillis": mostly(w, 8, 0, 20), "MinBytes": pick(w, 0, 1, 1<<20)})
 }
 
+// wakeFetch writes to a partition for which a Fetch waits. Its answer must neither come before the write nor wait for the timeout.
+func (w *world) wakeFetch() {
+	p, c := pick(w, w.partitions()...), connection{port: w.broker.port}
+	defer c.close()
+	request := w.build(kmsg.Fetch, w.version(kmsg.Fetch), fields{"MaxWaitMillis": hour, "MinBytes": 1, "IsolationLevel": w.between(0, 1),
+		"Topics": p.with(fields{"FetchOffset": w.log.ends[p], "PartitionMaxBytes": 1 << 20})})
+	// The requests around it keep the write from overtaking the Fetch.
+	c.call(kmsg.NewPtrApiVersionsRequest())
+	c.send(request)
+	w.offsetAt(p, latest)
+	w.write(w.producer(0), p, newBatch(record{timestamp: w.began - w.log.age}))
+	w.record(request, c.receive(request))
+}
+
 func (e *exchange) measure(response *kmsg.FetchResponse) {
 	const offsetAndLength = 12
 	wholeBytes := 0
@@ -100,6 +114,9 @@ func (w *world) consume(p partition, offset int64) (records []record) {
 			return records
 		}
 		for i, isAborted := range abortedBatches(batches, fetched.AbortedTransactions) {
+			if batches[i].isCorrupt {
+				panic("a stored batch is corrupt")
+			}
 			for _, r := range batches[i].records {
 				if !isAborted && !batches[i].isControl() && r.offset >= offset {
 					records = append(records, r)

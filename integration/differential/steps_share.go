@@ -169,7 +169,7 @@ func acquiredRecords(p *kmsg.ShareFetchResponseTopicPartition) (records []record
 	for _, b := range decodeBatches(p.Records) {
 		for _, r := range b.records {
 			for _, run := range p.AcquiredRecords {
-				if !b.isControl() && run.FirstOffset <= r.offset && r.offset <= run.LastOffset {
+				if !b.isControl() && !b.isCorrupt && run.FirstOffset <= r.offset && r.offset <= run.LastOffset {
 					records = append(records, r)
 				}
 			}

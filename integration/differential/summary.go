@@ -51,7 +51,7 @@ func (s *summary) add(o *outcome) {
 		s.accepted[row] += count
 	}
 	for _, e := range o.compared {
-		if e.request == nil || e.answer.value == pending {
+		if e.request == nil || e.answer.value != present {
 			continue
 		}
 		api := s.apis[e.key()]

@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"fmt"
@@ -150,7 +151,8 @@ func (c *connection) receive(request kmsg.Request) kmsg.Response {
 	if request.IsFlexible() && request.Key() != kmsg.ApiVersions.Int16() {
 		body = body[1:]
 	}
-	if int32(binary.BigEndian.Uint32(frame)) != c.received || response.ReadFrom(body) != nil {
+	// The codec tolerates trailing bytes, and null in any list. Other clients do not, so the response must also encode to the same bytes.
+	if int32(binary.BigEndian.Uint32(frame)) != c.received || response.ReadFrom(body) != nil || !bytes.Equal(response.AppendTo(nil), body) {
 		c.close()
 		panic("the response to " + kmsg.NameForKey(request.Key()) + " is malformed or out of order")
 	}
