@@ -59,10 +59,6 @@ impl Partition {
         let config = self.config_now();
         let now_ms = self.shared.clock.now_ms();
         let mut inner = self.inner.lock();
-        if !inner.condition.flaws.is_stale && matches!(inner.role, Role::Follower(_)) {
-            let starts = batches.0.iter().map(|batch| (batch.leader_epoch(), batch.base_offset()));
-            self.check_completable(&mut inner, from, epochs.clone().chain(starts));
-        }
         if inner.condition.flaws.is_stale {
             return Err(AppendError::with(ErrorCode::NotLeaderOrFollower, "the log has to be copied again"));
         }
@@ -102,7 +98,7 @@ impl Partition {
             return refused.map_or(Ok(None), Err);
         }
         inner.replicated_bytes += bytes;
-        self.put_gaps(inner.gaps.fetched(*gaps, first_offset, from.leader_epoch), &mut inner, &mut ops);
+        self.put_gaps(inner.gaps.fetched(*gaps, first_offset), &mut inner, &mut ops);
         ops.put(&Key::PartitionState { partition: self.id() }, inner.state().encode());
         let appended = Appended {
             base_offset: first_offset,

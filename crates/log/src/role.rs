@@ -7,6 +7,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::Partial;
 use super::leadership::{
     Brokers, FollowerFetch, IsrAccepted, IsrOutcome, IsrProposal, LeaderAssignment, LeaderContext, Leadership,
 };
@@ -47,8 +48,8 @@ pub struct ReplicaFetch {
     pub last_fetched_epoch: LeaderEpoch,
 }
 
-/// A fetch, and the [`Partition::partial_from`] of its sender.
-type RefusedFetch = (ReplicaFetch, Option<Offset>);
+/// A fetch, and the [`Partition::partial`] of its sender.
+type RefusedFetch = (ReplicaFetch, Option<Partial>);
 
 /// State of a follower.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -261,7 +262,7 @@ impl Partition {
         self.refused_logs().into_iter().map(|(fetch, _)| fetch).collect()
     }
 
-    /// [`Self::refused_fetches`], each with the [`Self::partial_from`] of its sender.
+    /// [`Self::refused_fetches`], each with the [`Self::partial`] of its sender.
     #[doc(hidden)]
     pub fn refused_logs(&self) -> Vec<RefusedFetch> {
         let inner = self.inner.lock();
@@ -379,24 +380,27 @@ impl Partition {
         self.note_fetch(fetch, None)
     }
 
-    /// [`Self::replica_fetch`], with the [`Self::partial_from`] of the follower.
+    /// [`Self::replica_fetch`], with the [`Self::partial`] of the follower. If this log lacks the records that would
+    /// complete that one, it diverges at its very end.
     #[doc(hidden)]
     pub fn note_fetch(
         self: &Arc<Self>,
         fetch: &ReplicaFetch,
-        partial_from: Option<Offset>,
+        partial: Option<Partial>,
     ) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
         let mut inner = self.inner.lock();
         compare_epochs(fetch.current_leader_epoch, inner.leader_epoch)?;
         if let Role::Follower(follower) = &mut inner.role
             && let Some(last) = follower.refused.get_mut(&fetch.replica)
         {
-            *last = Some((*fetch, partial_from));
+            *last = Some((*fetch, partial));
         }
         let brokers = self.shared.brokers.load();
         let Inner { high_watermark, log_start, log_end, stored_end, .. } = *inner;
         let offset = fetch.offset;
         let diverging = inner.epochs.diverging(fetch.last_fetched_epoch, offset, &(log_start..=log_end));
+        let rest = partial
+            .map(|Partial { to, epoch, .. }| inner.epochs.diverging(epoch, to, &(log_start..=log_end)));
         let Role::Leader(leadership) = &mut inner.role else { return Err(ErrorCode::NotLeaderOrFollower) };
         if !leadership.has_follower(fetch.replica) {
             // Without an epoch it is unknown which of the two is out of date.
@@ -408,6 +412,9 @@ impl Partition {
         }
         if offset < log_start || offset > log_end {
             return Err(ErrorCode::OffsetOutOfRange);
+        }
+        if let (Some(Ok(Some(_))), 0..) = (rest, fetch.last_fetched_epoch) {
+            return Ok(Some((fetch.last_fetched_epoch, offset)));
         }
         let &ReplicaFetch { replica, broker_epoch, log_start: replica_start, .. } = fetch;
         let noted =

@@ -159,8 +159,8 @@ fn fetch_request(
             .with_last_fetched_epoch(partition.last_fetched_epoch)
             .with_log_start_offset(partition.log_start_offset)
             .with_partition_max_bytes(partition.partition_max_bytes);
-        if let Some(offset) = partition.partial_from {
-            fetched.unknown_tagged_fields.insert(COMPACTED.into(), offset.to_be_bytes().to_vec().into());
+        if let Some(partial) = partition.partial {
+            fetched.unknown_tagged_fields.insert(COMPACTED.into(), partial.encode());
         }
         match request.topics.last_mut() {
             Some(topic) if topic.topic_id == key.topic_id => topic.partitions.push(fetched),
@@ -276,7 +276,7 @@ mod tests {
             log_start_offset: 1,
             current_leader_epoch: 2,
             last_fetched_epoch: 1,
-            partial_from: Some(3),
+            partial: Some(klamm_log::Partial { from: 3, to: 9, epoch: 1 }),
             partition_max_bytes: 100,
         };
         let key = |topic, partition| TopicIdPartition { topic_id: Uuid::from_u128(topic), partition };

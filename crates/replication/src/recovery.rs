@@ -43,7 +43,7 @@ pub struct Logs<'a> {
     pub own: LogEnd,
     /// Last fetch of each replica in this leader epoch.
     pub fetches: &'a [ReplicaFetch],
-    /// Other replicas with their [`klamm_log::Partition::partial_from`].
+    /// Other replicas with their [`klamm_log::Partial::from`].
     pub partial: &'a [(NodeId, Offset)],
     /// `unclean.leader.election.enable`, with which nobody waits for replicas that are down.
     pub unclean: bool,

@@ -101,7 +101,7 @@ impl RecoveryTask {
             let (refused, unclean) = (log.refused_logs(), log.config().unclean_leader_election_enable);
             let fetches: Vec<_> = refused.iter().map(|(fetch, _)| *fetch).collect();
             let partial: Vec<_> =
-                refused.iter().filter_map(|(fetch, from)| Some((fetch.replica, (*from)?))).collect();
+                refused.iter().filter_map(|(fetch, log)| Some((fetch.replica, log.as_ref()?.from))).collect();
             let logs = Logs { own, fetches: &fetches, partial: &partial, unclean };
             match recoveries.step(image, key, logs, now_ms) {
                 Some(Step::Wait(awaited)) => {

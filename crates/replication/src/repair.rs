@@ -256,7 +256,7 @@ impl Turn<'_> {
             log_start_offset: self.log.offsets().log_start,
             current_leader_epoch,
             last_fetched_epoch,
-            partial_from: None,
+            partial: None,
             partition_max_bytes: environment.config.replica_fetch_max_bytes,
         };
         let fetch =

@@ -17,8 +17,7 @@ pub struct SessionPartition {
     pub current_leader_epoch: LeaderEpoch,
     pub last_fetched_epoch: LeaderEpoch,
     pub partition_max_bytes: i32,
-    /// See [`klamm_log::Partition::partial_from`].
-    pub partial_from: Option<Offset>,
+    pub partial: Option<klamm_log::Partial>,
 }
 
 /// Content of the next fetch request.
@@ -137,7 +136,7 @@ mod tests {
                 log_start_offset: 0,
                 current_leader_epoch: 1,
                 last_fetched_epoch: 1,
-                partial_from: None,
+                partial: None,
                 partition_max_bytes: 100,
             };
             session.set(key(*number), partition);

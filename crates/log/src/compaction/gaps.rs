@@ -2,7 +2,6 @@
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
-use crate::LeaderResponse;
 use crate::partition::{Inner, Partition};
 use klamm_base::types::{LeaderEpoch, Offset};
 use klamm_storage::{Durability, Ops};
@@ -16,13 +15,13 @@ pub(crate) struct Gaps {
     pub replaced_to: Offset,
     /// While the log ends below `replaced_to`: its end when it last had a value for every key.
     pub complete_to: Offset,
-    /// The leader epoch at that time.
-    pub complete_in: LeaderEpoch,
+    /// And the leader epoch of the offset before `replaced_to`.
+    pub replaced_in: LeaderEpoch,
 }
 
 impl Gaps {
     fn encode(self) -> Bytes {
-        [self.purged_to, self.replaced_to, self.complete_to, self.complete_in.into()]
+        [self.purged_to, self.replaced_to, self.complete_to, self.replaced_in.into()]
             .map(Offset::to_be_bytes)
             .concat()
             .into()
@@ -34,7 +33,7 @@ impl Gaps {
             purged_to: next()?,
             replaced_to: next()?,
             complete_to: next().unwrap_or(0),
-            complete_in: next().unwrap_or(0).try_into().ok()?,
+            replaced_in: next().unwrap_or(0).try_into().ok()?,
         })
     }
 
@@ -47,13 +46,13 @@ impl Gaps {
     }
 
     /// Adds the gaps of a leader whose records are appended at `end`.
-    pub fn fetched(self, leader: Self, end: Offset, leader_epoch: LeaderEpoch) -> Self {
+    pub fn fetched(self, leader: Self, end: Offset) -> Self {
         let both = self.cleaned(leader.purged_to, leader.replaced_to);
-        if (self.replaced_to..leader.replaced_to).contains(&end) {
-            Self { complete_to: end, complete_in: leader_epoch, ..both }
-        } else {
-            both
+        if leader.replaced_to <= self.replaced_to {
+            return both;
         }
+        let complete_to = if end < self.replaced_to { self.complete_to } else { end };
+        Self { complete_to, replaced_in: leader.replaced_in, ..both }
     }
 
     /// Forgets the offsets that other records may get.
@@ -78,9 +77,7 @@ pub struct Compacted {
 
 impl Compacted {
     pub fn encode(&self) -> Bytes {
-        let mut field = BytesMut::new();
-        field.put_i64(self.gaps.purged_to);
-        field.put_i64(self.gaps.replaced_to);
+        let mut field = BytesMut::from(self.gaps.encode());
         for (epoch, start) in &self.epochs {
             field.put_i32(*epoch);
             field.put_i64(*start);
@@ -89,10 +86,34 @@ impl Compacted {
     }
 
     pub fn decode(field: &[u8]) -> Option<Self> {
-        let (gaps, epochs) = field.split_at_checked(2 * size_of::<Offset>())?;
+        let (gaps, epochs) = field.split_at_checked(4 * size_of::<Offset>())?;
         let entry = |mut entry: &[u8]| Some((entry.try_get_i32().ok()?, entry.try_get_i64().ok()?));
         let epochs = epochs.chunks(size_of::<LeaderEpoch>() + size_of::<Offset>()).map(entry);
         Some(Self { gaps: Gaps::decode(gaps)?, epochs: epochs.collect::<Option<_>>()? })
+    }
+}
+
+/// The state of a log that has fetched only some of a leader's compacted records, which it sends with its fetches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Partial {
+    /// From here on, it lacks the keys that are written again beyond its end.
+    pub from: Offset,
+    /// The end at which it is complete again, and the leader epoch there.
+    pub to: Offset,
+    pub epoch: LeaderEpoch,
+}
+
+impl Partial {
+    pub fn encode(self) -> Bytes {
+        [&self.from.to_be_bytes()[..], &self.to.to_be_bytes(), &self.epoch.to_be_bytes()].concat().into()
+    }
+
+    pub fn decode(mut field: &[u8]) -> Option<Self> {
+        Some(Self {
+            from: field.try_get_i64().ok()?,
+            to: field.try_get_i64().ok()?,
+            epoch: field.try_get_i32().ok()?,
+        })
     }
 }
 
@@ -110,18 +131,18 @@ impl Partition {
         let gaps = Some(self.inner.lock().known_gaps()).filter(|gaps| offset < gaps.replaced_to)?;
         let (read, inner) = (offset..end().unwrap_or(Offset::MAX), self.inner.lock());
         let epochs = inner.epochs.entries().iter().filter(|(_, start)| read.contains(start));
+        let replaced_in = inner.epochs.at(gaps.replaced_to - 1).unwrap_or(-1);
         Some(Compacted {
-            gaps: Gaps::default().cleaned(gaps.purged_to, gaps.replaced_to),
+            gaps: Gaps { complete_to: 0, replaced_in, ..gaps },
             epochs: epochs.copied().collect(),
         })
     }
 
-    /// If this log has fetched only some of its leader's compacted records, returns the end that it had before. From
-    /// there on, it lacks the keys that are written again beyond its end.
     #[doc(hidden)]
-    pub fn partial_from(&self) -> Option<Offset> {
+    pub fn partial(&self) -> Option<Partial> {
         let inner = self.inner.lock();
-        (inner.log_end < inner.gaps.replaced_to).then(|| inner.gaps.complete_to.max(inner.log_start))
+        let Gaps { complete_to, replaced_to: to, replaced_in: epoch, .. } = inner.gaps;
+        (inner.log_end < to).then_some(Partial { from: complete_to.max(inner.log_start), to, epoch })
     }
 
     /// True if the leader has removed tombstones that this log has not fetched, after it sent some of its records.
@@ -165,24 +186,6 @@ impl Partition {
             klamm_base::error!(partition = self.name(), effect, "elected with part of a compacted log");
         }
         self.store_gaps(inner.gaps.below(inner.log_end), inner);
-    }
-
-    /// Marks a partial log as stale if a later leader may lack the records that would complete it: if its log ends before
-    /// them, or has a later epoch there. `starts` has the epochs and offsets in its response.
-    pub(crate) fn check_completable(
-        &self,
-        inner: &mut Inner,
-        from: &LeaderResponse,
-        mut starts: impl Iterator<Item = (LeaderEpoch, Offset)>,
-    ) {
-        let Gaps { replaced_to, complete_in, .. } = inner.gaps;
-        if inner.log_end < replaced_to
-            && from.leader_epoch > complete_in
-            && (from.high_watermark < replaced_to
-                || starts.any(|(epoch, start)| epoch > complete_in && start < replaced_to))
-        {
-            self.diverge_at(inner, inner.log_end);
-        }
     }
 
     /// Marks the log as stale if it lacks records below an offset in favour of records that it loses from there on.

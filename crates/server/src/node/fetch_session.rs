@@ -51,8 +51,8 @@ pub(crate) struct PartitionRequest {
     pub(crate) last_fetched_epoch: LeaderEpoch,
     /// Log start offset of a follower; -1 if unknown.
     pub(crate) log_start: Offset,
-    /// [`Partition::partial_from`] of a follower.
-    pub(crate) partial_from: Option<Offset>,
+    /// [`Partition::partial`] of a follower.
+    pub(crate) partial: Option<klamm_log::Partial>,
 }
 
 impl PartitionRequest {
@@ -646,7 +646,7 @@ mod tests {
                 bytes_max: 100,
                 current_leader_epoch: -1,
                 last_fetched_epoch: -1,
-                partial_from: None,
+                partial: None,
                 log_start: -1,
             },
         )

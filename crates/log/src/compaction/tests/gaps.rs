@@ -67,7 +67,7 @@ async fn a_log_is_stale_if_it_loses_the_commit_of_a_value_that_replaced_another(
     follow(&partition, 1);
     for (end, expected) in [(3, (false, None)), (2, (true, Some(0)))] {
         partition.truncate_to(end).unwrap();
-        assert_eq!((partition.flaws().is_stale, partition.partial_from()), expected);
+        assert_eq!((partition.flaws().is_stale, partition.partial().map(|log| log.from)), expected);
     }
 }
 
@@ -76,7 +76,7 @@ fn follow(partition: &Partition, leader_epoch: i32) {
 }
 
 fn purged(purged_to: Offset) -> Compacted {
-    Compacted { gaps: Gaps { purged_to, replaced_to: 7, ..Gaps::default() }, epochs: Vec::new() }
+    Compacted { gaps: Gaps { purged_to, replaced_to: 7, replaced_in: 3, complete_to: 0 }, epochs: Vec::new() }
 }
 
 /// Returns a restarted replica that has fetched one record of epoch 3.
@@ -121,28 +121,23 @@ async fn a_fetched_gap_needs_the_records_that_caused_it() {
 #[tokio::test]
 async fn a_log_is_partial_until_it_has_fetched_the_compacted_part() {
     let mut world = World::new();
-    assert_eq!(follower(&mut world, 1, &Compacted::default()).await.partial_from(), None);
+    assert_eq!(follower(&mut world, 1, &Compacted::default()).await.partial().map(|log| log.from), None);
     for (offset, expected) in [(3, Some(2)), (5, Some(2)), (6, None)] {
-        assert_eq!(follower(&mut world, offset, &purged(0)).await.partial_from(), expected, "{offset}");
+        assert_eq!(
+            follower(&mut world, offset, &purged(0)).await.partial().map(|log| log.from),
+            expected,
+            "{offset}"
+        );
     }
 }
 
 #[tokio::test]
-async fn a_partial_log_is_stale_under_a_leader_that_lacks_its_rest() {
-    for (epoch, offset, high_watermark, is_stale) in
-        [(4, 6, 7, false), (5, 7, 8, false), (4, 5, 6, true), (5, 6, 9, true)]
-    {
-        let mut world = World::new();
-        let partition = follower(&mut world, 1, &purged(0)).await;
-        follow(&partition, 5);
-        let batches = BatchBuilder::new()
-            .base_offset(offset)
-            .leader_epoch(epoch)
-            .record(NOW_MS, Some(b"b"), None)
-            .build();
-        let response = LeaderResponse { batches, leader_epoch: 5, high_watermark, log_start: 0 };
-        let is_refused = partition.append_as_follower(&response, Ops::new()).is_err();
-        assert_eq!([is_refused, partition.flaws().is_stale], [is_stale; 2], "{epoch} {offset}");
+async fn a_partial_log_needs_the_end_of_its_latest_cleaning() {
+    let (mut world, mut later) = (World::new(), purged(0));
+    (later.gaps.replaced_to, later.gaps.replaced_in) = (9, 4);
+    for (offset, leader, to, epoch) in [(1, &purged(0), 7, 3), (2, &later, 9, 4), (3, &purged(0), 9, 4)] {
+        let partial = follower(&mut world, offset, leader).await.partial().unwrap();
+        assert_eq!(crate::Partial::decode(&partial.encode()), Some(crate::Partial { from: 0, to, epoch }));
     }
 }
 

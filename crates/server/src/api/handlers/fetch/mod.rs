@@ -394,8 +394,7 @@ fn session_request(
                 current_leader_epoch: partition.current_leader_epoch,
                 last_fetched_epoch: partition.last_fetched_epoch,
                 log_start: partition.log_start_offset,
-                partial_from: compacted
-                    .and_then(|field| field.first_chunk().copied().map(i64::from_be_bytes)),
+                partial: compacted.and_then(|field| klamm_log::Partial::decode(field)),
             };
             (PartitionKey { topic: key.clone(), partition: partition.partition }, partition_request)
         }));

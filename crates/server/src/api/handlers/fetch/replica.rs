@@ -127,7 +127,7 @@ fn note_follower(broker: &BrokerHandles, target: &mut Target, replica: NodeId, b
         current_leader_epoch: requested.current_leader_epoch,
         last_fetched_epoch: requested.last_fetched_epoch,
     };
-    match partition.note_fetch(&fetch, requested.partial_from) {
+    match partition.note_fetch(&fetch, requested.partial) {
         Ok(diverging) => {
             let throttled =
                 || broker.replicas.must_throttle(partition, replica).then_some(NoRecords::Throttled);
