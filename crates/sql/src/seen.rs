@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer as _, Serialize};
 use serde_json::value::RawValue;
 
 use crate::functions::number::{is_numeral, parse_number};
-use crate::functions::time::{instant, is_duration};
+use crate::functions::time::{ZERO_DATE, instant, is_duration};
 
 /// A set of the constants below.
 pub(crate) type Kinds = u16;
@@ -46,6 +46,10 @@ const NAME_BYTES_MAX: usize = 256;
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Seen {
     pub kinds: Kinds,
+    /// The least and the greatest length of the numerals.
+    pub widths: Option<(usize, usize)>,
+    /// How many more of the texts are numbers or durations than are not.
+    pub lead: i64,
     pub members: BTreeMap<String, Self>,
     /// The items of arrays, and the members that the statement does not name.
     pub others: Option<Box<Self>>,
@@ -141,8 +145,9 @@ impl<'w> Observer<'w> {
     }
 
     pub fn text(&mut self, seen: &mut Seen, text: &str, depth: usize) {
-        seen.kinds |= match text.trim_ascii_start().as_bytes() {
+        let kinds = match text.trim_ascii_start().as_bytes() {
             [] => BLANK,
+            _ if text.starts_with(ZERO_DATE) => BLANK,
             // Paths also lead into JSON that is stored as a string.
             [b'{' | b'[', ..] => {
                 self.children(seen, text, depth, &mut |_, _| {});
@@ -161,6 +166,13 @@ impl<'w> Observer<'w> {
             _ if parse_number(text).is_some() => TEXT | CODE,
             _ => TEXT,
         };
+        seen.kinds |= kinds;
+        seen.lead += i64::from(kinds & (NUMERALS | DURATION) != 0) - i64::from(kinds == TEXT);
+        if kinds == INTEGER_TEXT {
+            let width = if text.starts_with('-') { 0 } else { text.len() };
+            seen.widths =
+                Some(seen.widths.map_or((width, width), |(least, most)| (least.min(width), most.max(width))));
+        }
     }
 
     /// Notes a value, and returns an object with its wanted members.

@@ -1,5 +1,6 @@
 //! Sums without rounding errors, the statistics that follow from them, and the median.
 
+use std::cmp::Ordering;
 use std::collections::VecDeque;
 
 use bigdecimal::{BigDecimal, ToPrimitive as _};
@@ -32,6 +33,8 @@ pub fn register(database: &Connection, limits: Limits) -> Result<()> {
     ] {
         database.create_window_function(name, 1, PURE, statistic)?;
     }
+    database.create_aggregate_function("klamm_min", 1, PURE, Extreme(Ordering::Less))?;
+    database.create_aggregate_function("klamm_max", 1, PURE, Extreme(Ordering::Greater))?;
     // SQLite's limit does not cover this memory, so all medians share a quarter of as much.
     let values_left = i64::try_from(limits.memory / 4 / size_of::<f64>() as u64).unwrap_or(i64::MAX).into();
     database.create_window_function("median", 1, PURE, Median { values_left })
@@ -112,6 +115,28 @@ impl WindowAggregate<Sums, Value> for Statistic {
 
     fn inverse(&self, call: &mut Context<'_>, sums: &mut Sums) -> Result<()> {
         self.add(call.get_raw(0), sums, -1)
+    }
+}
+
+/// The least or the greatest text.
+struct Extreme(Ordering);
+
+impl Aggregate<Option<String>, Option<String>> for Extreme {
+    fn init(&self, _: &mut Context<'_>) -> Result<Option<String>> {
+        Ok(None)
+    }
+
+    fn step(&self, call: &mut Context<'_>, best: &mut Option<String>) -> Result<()> {
+        if let Ok(text) = call.get_raw(0).as_str()
+            && best.as_ref().is_none_or(|best| super::time::collate(text, best) == self.0)
+        {
+            *best = Some(text.to_owned());
+        }
+        Ok(())
+    }
+
+    fn finalize(&self, _: &mut Context<'_>, best: Option<Option<String>>) -> Result<Option<String>> {
+        Ok(best.flatten())
     }
 }
 

@@ -78,13 +78,14 @@ pub fn forget_warnings() {
 /// True for a text such as `""` or `"n/a"`. One with digits may be a number or a time in an unknown format.
 pub fn is_word(text: &str) -> bool {
     !text.contains(|character: char| character.is_ascii_digit()) && !text.starts_with(['{', '['])
+        || text.starts_with(time::ZERO_DATE)
 }
 
 /// Returns NULL, with a warning.
 fn skip(text: &str, expected: &'static str) -> Value {
     warn(expected, || {
         format!(
-            "'{text:.80}' is not {expected}: such values count as missing, and are neither less nor greater than {expected}"
+            "'{text:.80}' is not {expected}: calculations skip such values, which are neither less nor greater than {expected}"
         )
     });
     Value::Null
@@ -99,8 +100,8 @@ fn order(values: [ValueRef<'_>; 2]) -> Result<i8> {
     };
     if let [Ok(one), Ok(other)] = values.each_ref().map(ValueRef::as_str) {
         return match [one, other].map(|text| time::instant(text).is_some()) {
-            [true, false] if !time::is_bound(other) => unordered(values[1], "a time"),
-            [false, true] if !time::is_bound(one) => unordered(values[0], "a time"),
+            [true, false] if is_word(other) || !time::is_bound(other) => unordered(values[1], "a time"),
+            [false, true] if is_word(one) || !time::is_bound(one) => unordered(values[0], "a time"),
             [false, false] => match [one, other].map(number::is_numeral) {
                 [true, false] if is_word(other) => unordered(values[1], "a number"),
                 [false, true] if is_word(one) => unordered(values[0], "a number"),

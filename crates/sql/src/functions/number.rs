@@ -102,7 +102,10 @@ pub fn is_numeral(text: &str) -> bool {
 
 /// A number, or that of a numeral unless it has too many digits.
 fn plain(value: ValueRef<'_>) -> Option<Value> {
-    let fits = |text: &str| is_numeral(text) && (text.contains('.') || text.parse::<i64>().is_ok());
+    let fits = |text: &str| {
+        matches!(text, "true" | "false")
+            || is_numeral(text) && (text.contains('.') || text.parse::<i64>().is_ok())
+    };
     value.as_str().map_or(true, fits).then(|| number(value).ok())?
 }
 

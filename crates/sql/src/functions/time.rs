@@ -15,6 +15,8 @@ use klamm_schema::value::time::{Kind, Temporal};
 
 pub const SECOND: i128 = 1_000_000_000;
 pub const DAY: i128 = 86_400 * SECOND;
+/// How MySQL writes a missing date.
+pub const ZERO_DATE: &str = "0000-00-00";
 const EPOCH: Date = civil::date(1970, 1, 1);
 /// The years 0 to 9999, outside of which SQLite's date functions give NULL.
 const JULIAN_DAYS: std::ops::Range<f64> = 1_721_059.5..5_373_484.5;

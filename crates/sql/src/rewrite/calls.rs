@@ -28,12 +28,13 @@ struct Clauses {
     order: String,
     after: String,
     is_aggregate: bool,
+    is_window: bool,
 }
 
 fn unknown<T>(name: &str) -> Result<T> {
     let known = SIGNATURES.iter().flat_map(|(names, ..)| names.split(' '));
     let spelling = SPELLINGS.iter().find(|(names, _)| is_among(names, name)).map(|(_, spelling)| *spelling);
-    let advice = spelling.or_else(|| klamm_base::text::closest(name, known, name.len() / 4));
+    let advice = spelling.or_else(|| klamm_base::text::closest(name, known, name.len() / 5));
     refuse(format!(
         "no such function: {name}{}",
         advice.map(|advice| format!(". Try {advice}")).unwrap_or_default()
@@ -71,6 +72,7 @@ impl<'a> Rewriter<'a> {
             order: self.order(order.map(|FunctionCallOrder::SortList(columns)| *columns), &mut Self::term)?,
             after: String::new(),
             is_aggregate: is_aggregate || over.is_some(),
+            is_window: over.is_some(),
         };
         if let Some(filter) = tail.and_then(|tail| tail.filter_clause) {
             clauses.after += &format!(" FILTER ({})", self.condition("WHERE", Some(filter))?);
@@ -80,7 +82,8 @@ impl<'a> Rewriter<'a> {
         }
         self.scope().stage = stage;
         self.found.has_aggregate |= clauses.is_aggregate;
-        self.uses.aggregate |= clauses.is_aggregate;
+        self.uses.aggregate |= is_aggregate && over.is_none();
+        self.uses.window |= over.is_some();
         match (name, &terms[..], tail) {
             ("json_extract", [json, path], None) => self.json_extract(json, path),
             ("interval", _, None) => self.typed(interval(&terms)),
@@ -117,7 +120,10 @@ impl<'a> Rewriter<'a> {
         if let Some(constant) = fold(left, operator, right) {
             return Ok(constant);
         }
-        let mut terms = [left.clone(), right.clone()];
+        // Integers beyond 64 bits are held as decimals, but the others of their field still divide as integers.
+        let is_huge = |term: &Term<'_>| term.kind == Type::Decimal(0) && term.traits.is_inferred;
+        let mut terms = [left, right]
+            .map(|term| if operator == "/" && is_huge(term) { term.text() } else { term.clone() });
         let mut result = self.apply_with(operator, &terms, &Clauses::default())?;
         if !matches!(result.kind, Type::Integer | Type::Real | Type::Number)
             || !terms.iter().all(Term::may_be_number)
@@ -125,16 +131,17 @@ impl<'a> Rewriter<'a> {
             return Ok(result);
         }
         terms = terms.map(|term| term.number(true));
-        match (operator, terms[0].kind, terms[1].kind) {
-            ("+" | "-", Type::Epoch(one), Type::Epoch(other)) if one.tick() != other.tick() => {
+        match (operator, terms[0].unit(), terms[1].unit()) {
+            ("+" | "-", Some(one), Some(other)) if one.tick() != other.tick() => {
                 return refuse(
                     "these times have different units: convert both with unixepoch(…) or cast(… as timestamp)",
                 );
             }
             // Only a constant is surely a duration: the difference of two times is no time.
-            ("+" | "-", Type::Epoch(unit), Type::Integer) if !right.sql.contains(char::is_alphabetic) => {
-                result.kind = Type::Epoch(unit)
-            }
+            ("+" | "-", Some(unit), None) if !right.sql.contains(char::is_alphabetic) => match result.kind {
+                Type::Integer => result.kind = Type::Epoch(unit),
+                _ => result.traits.unit = Some(unit),
+            },
             ("/", ..) if result.kind == Type::Integer && result.traits.is_inferred => {
                 // A record that is not read may have a fraction.
                 self.done.needs_all = true;
@@ -207,12 +214,18 @@ impl<'a> Rewriter<'a> {
             let Term { sql, origin, .. } = render(function, &terms, clauses);
             return Ok(Term { origin, ..common.named(sql) });
         }
-        let all = render(function, &Vec::from_iter(terms.iter().map(Term::ordered)), clauses).sql;
-        // The other values of a mixed field count only where there are no better ones.
+        let all = |function| render(function, &Vec::from_iter(terms.iter().map(Term::ordered)), clauses).sql;
         let unmixed = terms.iter().map(Term::unmixed).collect::<Option<Vec<_>>>();
-        Ok(common.named(unmixed.map_or(all.clone(), |terms| {
-            format!("coalesce({}, {all})", render(function, &terms, clauses).sql)
-        })))
+        let of_texts = format!("klamm_{function}");
+        Ok(common.named(match unmixed.map(|terms| render(function, &terms, clauses).sql) {
+            // The other values of a mixed field count where there are no better ones. SQLite takes ungrouped columns from the
+            // row of `min` or `max`, so only one call may have that name.
+            Some(own) if clauses.is_aggregate => {
+                format!("coalesce({own}, {})", all(if clauses.is_window { function } else { &of_texts }))
+            }
+            Some(own) => own,
+            None => all(function),
+        }))
     }
 
     fn convert(&mut self, takes: Takes, term: &Term<'a>, all: &[Term<'a>]) -> Result<Term<'a>> {
@@ -356,6 +369,10 @@ fn result<'a>(gives: Gives, mut call: Term<'a>, converted: &[Term<'a>], written:
         Gives::Extracted => Type::Integer,
         Gives::Chosen | Gives::Refusal => Type::Any,
     };
+    let is_epoch = gives == Gives::Extracted
+        && time::unit(constant(0)) == "epoch"
+        && Takes::Instant.accepts(&written[1]);
+    call.traits.unit = is_epoch.then_some(TIMESTAMP);
     // SQLite has these seconds as text.
     call.traits.is_mixed = gives == Gives::Formatted && call.kind.is_number();
     call.traits.is_inferred = gives == Gives::Widest && converted.iter().any(|term| term.traits.is_inferred);

@@ -13,7 +13,8 @@ use klamm_schema::value::time::{Kind, Temporal};
 pub fn cast<'a>(term: &Term<'a>, target: Option<&ast::Type<'_>>) -> Result<Term<'a>> {
     let name = target.map(|target| target.name.to_ascii_lowercase()).unwrap_or_default();
     let has = |parts: &str| parts.split(' ').any(|part| name.contains(part));
-    let native = |term: Term<'a>, name: &str, kind| term.wrap("CAST(", &format!(" AS {name})"), kind);
+    // `+` drops the affinity, which would rule out indexes.
+    let native = |term: Term<'a>, name: &str, kind| term.wrap("(+CAST(", &format!(" AS {name}))"), kind);
     let places = target.and_then(|target| target.size.as_ref()).map(|size| match size {
         TypeSize::MaxSize(_) => 0,
         TypeSize::TypeSize(_, scale) => {
@@ -70,9 +71,7 @@ pub fn cast<'a>(term: &Term<'a>, target: Option<&ast::Type<'_>>) -> Result<Term<
         }
         _ if has("timestamp datetime") => checked(TIMESTAMP)?,
         _ if has("char clob text string uuid") => native(term.text(), "TEXT", Type::Text),
-        _ if has("int") => {
-            native(number()?, "INTEGER", value.kind.epoch().map_or(Type::Integer, Type::Epoch))
-        }
+        _ if has("int") => native(number()?, "INTEGER", value.unit().map_or(Type::Integer, Type::Epoch)),
         _ if has("blob") => native(term.text().bytes(), "BLOB", Type::Blob),
         _ if has("real floa doub") => native(number()?, "REAL", Type::Real),
         _ if has("num") => native(

@@ -34,10 +34,11 @@ fn described(term: &Term<'_>) -> String {
 
 impl<'a> Rewriter<'a> {
     pub(super) fn compare(&mut self, left: &Term<'a>, operator: &str, right: &Term<'a>) -> Result<String> {
-        let Operands { terms: [left, right], are_mixed } = self.operands(left, right, is_order(operator))?;
-        if let ("=" | "IS", Some(one), Some(other)) = (operator, &left.origin, &right.origin) {
-            self.done.joined.extend([one.clone(), other.clone()]);
+        let Operands { mut terms, are_mixed } = self.operands(left, right, is_order(operator))?;
+        if matches!(operator, "=" | "IS") {
+            self.index(&mut terms);
         }
+        let [left, right] = terms;
         let results = match operator {
             _ if !are_mixed => return Ok(format!("{} {operator} {}", left.sql, right.sql)),
             "<" => "-1",
@@ -56,6 +57,10 @@ impl<'a> Rewriter<'a> {
     ) -> Result<String> {
         if let ([left], [right]) = (left, right) {
             return self.compare(left, operator, right);
+        }
+        if operator == "=" && left.len() == right.len() {
+            let tests = left.iter().zip(right).map(|(left, right)| self.compare(left, operator, right));
+            return Ok(tests.collect::<Result<Vec<_>>>()?.join(" AND "));
         }
         let [left, right] = self.comparable_rows(left, right, is_order(operator))?;
         Ok(format!("({}) {operator} ({})", listed(&left), listed(&right)))
@@ -83,6 +88,9 @@ impl<'a> Rewriter<'a> {
     fn operands(&mut self, left: &Term<'a>, right: &Term<'a>, is_order: bool) -> Result<Operands<'a>> {
         self.question_envelopes(left, right);
         for (one, other) in [(left, right), (right, left)] {
+            if is_order && other.kind == Type::Text {
+                self.question_order(one);
+            }
             if is_order && one.kind == Type::Text && other.kind.is_number() {
                 self.found.counted.extend(one.origin.clone());
             }
@@ -173,9 +181,10 @@ fn convert<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
         Type::Blob => plain(one.clone(), other.bytes()),
         Type::Json => json(one, other, is_order),
         Type::Time(time) => times(one, time, other, is_order),
-        Type::Epoch(unit) if other.kind.epoch().is_some_and(|own| own.tick() != unit.tick()) => {
+        Type::Epoch(unit) if other.unit().is_some_and(|own| own.tick() != unit.tick()) => {
             times(&one.time(), unit, other, is_order)
         }
+        Type::Integer if other.traits.is_loose && is_unquoted_date(one) => wrong_time(Temporal::DATE, one),
         Type::Epoch(unit) if is_unquoted_date(other) => wrong_time(unit, other),
         // Its numbers count in the same unit.
         Type::Epoch(unit) if !is_numeral && !other.kind.is_number() || other.traits.is_loose => {
@@ -187,6 +196,7 @@ fn convert<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
         }
         Type::Any if is_order && other.quoted().is_none_or(|text| !is_word(text)) => mixed(one, other),
         Type::Any => plain(one.map("klamm_plain(", ")"), other.map("klamm_plain(", ")")),
+        Type::Numeral if other.literal.is_some() && one.document.has_codes() => unchanged(),
         Type::Numeral if is_order && is_numeral && (is_mixed(one) || is_mixed(other)) => mixed(one, other),
         Type::Numeral if is_order && (is_numeral || other.literal.is_none()) => collated("numeral"),
         Type::Text if is_order && (one.traits.is_loose || other.traits.is_loose) => collated("time"),

@@ -36,7 +36,9 @@ fn children<'a>(name: &str, term: &Term<'a>) -> Vec<(String, Term<'a>)> {
 impl Rewriter<'_> {
     pub(super) fn describe(mut self, topic: &Topic) -> Rewritten {
         let table = Table::default();
-        let row = |name: &str, kind: &str, source: &str| format!("({}, '{kind}', '{source}')", string(name));
+        let row = |name: &str, kind: &str, source: &str| {
+            format!("({}, '{kind}', '{source}')", string(&name.replace('\0', "\\u0000")))
+        };
         let mut rows = Stored::ALL
             .map(|stored| row(stored.name(), self.stored(&table, stored).kind.name(), "record"))
             .to_vec();

@@ -95,6 +95,20 @@ impl<'a> Document<'a> {
         self.0.iter().fold(0, |all, part| all | part.kinds()) & !UNKNOWN
     }
 
+    /// True for long numerals of one width, such as postal codes. Both orders agree for them, and a shorter text is a prefix.
+    pub fn has_codes(&self) -> bool {
+        const WIDTH_MIN: usize = 5;
+        let widths: BTreeSet<_> =
+            self.0.iter().filter_map(|part| part.seen?.widths).flat_map(<[_; 2]>::from).collect();
+        self.kinds() == seen::INTEGER_TEXT && widths.len() == 1 && widths.first() >= Some(&WIDTH_MIN)
+    }
+
+    /// True if a few odd values make a text of what would be numbers or durations.
+    pub fn is_mostly_ordered(&self) -> bool {
+        self.kinds() & seen::CODE == 0
+            && self.0.iter().filter_map(|part| part.seen).map(|seen| seen.lead).sum::<i64>() > 0
+    }
+
     pub fn source(&self) -> Option<usize> {
         self.0.first().map(|part| part.source)
     }
@@ -164,7 +178,9 @@ impl<'a> Document<'a> {
                 of(Type::Real, Traits { is_mixed: true, ..Traits::default() }).map("klamm_try_number(", ")")
             }
             Shape::Any if is_unknown => value.clone(),
-            Shape::Any | Shape::Integer if kinds & !INTEGER == HUGE => decimal(0),
+            Shape::Any | Shape::Integer if kinds & !INTEGER == HUGE => {
+                Term { traits: Traits { is_inferred: true, ..Traits::default() }, ..decimal(0) }
+            }
             _ => {
                 let (kind, traits) = infer(kinds | least_kinds(&shape, kinds));
                 of(kind, Traits { is_inferred: shape == Shape::Any, ..traits })

@@ -17,7 +17,7 @@ const BYTES_MAX: usize = 4 << 20;
 /// SQLite's limit.
 const DEPTH_MAX: usize = 1_000;
 /// Conversions that fail for some values.
-const CHECKS: [&str; 7] = [
+const CHECKS: [&str; 8] = [
     "klamm_number(",
     "klamm_order(",
     "klamm_time(",
@@ -25,7 +25,12 @@ const CHECKS: [&str; 7] = [
     "klamm_seconds(",
     "klamm_ticks(",
     "klamm_castable(",
+    "klamm_only_time(",
 ];
+
+pub fn can_fail(term: &Term<'_>) -> bool {
+    CHECKS.iter().any(|check| term.sql.contains(check))
+}
 
 fn truth<'a>(sql: &str, not: bool) -> Term<'a> {
     Term::new(if not { format!("(NOT ({sql}))") } else { format!("({sql})") }, Type::Integer)
@@ -280,7 +285,7 @@ impl<'a> Rewriter<'a> {
             O::And | O::Or => {
                 let mut terms = self.terms([left, right])?;
                 // The other condition may exclude the values that a conversion refuses.
-                terms.sort_by_key(|term| CHECKS.iter().any(|check| term.sql.contains(check)));
+                terms.sort_by_key(can_fail);
                 self.apply(&symbol.to_ascii_lowercase(), &terms)
             }
             O::Concat if self.is_in_modifier => {

@@ -7,6 +7,7 @@ use sqlite3_parser::ast::{
 };
 
 use super::document::Document;
+use super::joins::Subquery;
 use super::names::{Column, Rank, Relation};
 use super::select::Purpose;
 use super::unify::unify;
@@ -21,6 +22,8 @@ const TABLE_FUNCTIONS: [&str; 4] = ["json_each", "json_tree", "jsonb_each", "jso
 /// A part of `FROM`. Expressions wait, as they may use later tables and aliases.
 pub enum Piece<'a> {
     Sql(String),
+    /// With its index in the scope.
+    Table(usize, String),
     On(&'a Expr<'a>),
     Arguments(&'a [Expr<'a>]),
 }
@@ -52,7 +55,10 @@ impl<'a> Rewriter<'a> {
                 column.name = format!("{name}:{number}");
             }
         }
-        (format!("{sql} AS {label}"), Relation { columns, ..Relation::default() })
+        (
+            format!("{sql} AS {label}"),
+            Relation { subquery: Some(Subquery { label, keys: Vec::new() }), columns, ..Relation::default() },
+        )
     }
 
     pub(super) fn table(&mut self, table: &QualifiedName<'_>) -> Result<(String, Relation<'a>)> {
@@ -163,7 +169,7 @@ impl<'a> Rewriter<'a> {
                 return Ok(());
             }
         };
-        pieces.push(Piece::Sql(sql));
+        pieces.push(Piece::Table(self.scope().relations.len(), sql));
         let name = alias(name.as_ref()).map_or(relation.name, |name| name.to_ascii_lowercase());
         self.scope().relations.push(Relation { name, ..relation });
         Ok(())
@@ -202,11 +208,20 @@ impl<'a> Rewriter<'a> {
 
     pub(super) fn pieces(&mut self, pieces: Vec<Piece<'a>>) -> Result<String> {
         let text = |piece| match piece {
-            Piece::Sql(sql) => Ok(sql),
-            Piece::On(condition) => self.condition("ON", Some(condition)),
-            Piece::Arguments(arguments) => Ok(self.arguments(arguments)?.0),
+            Piece::Sql(sql) => Ok((None, sql)),
+            Piece::Table(index, sql) => Ok((Some(index), sql)),
+            Piece::On(condition) => Ok((None, self.condition("ON", Some(condition))?)),
+            Piece::Arguments(arguments) => Ok((None, self.arguments(arguments)?.0)),
         };
-        pieces.into_iter().map(text).collect()
+        let texts = pieces.into_iter().map(text).collect::<Result<Vec<_>>>()?;
+        let relations = &self.scope().relations;
+        let keyed = |(index, sql): (Option<usize>, String)| match index
+            .and_then(|index| relations[index].subquery.as_ref())
+        {
+            Some(subquery) => subquery.with_keys(sql),
+            None => sql,
+        };
+        Ok(texts.into_iter().map(keyed).collect())
     }
 
     /// The names for a `NATURAL` join of the tables before and after `middle`.

@@ -16,6 +16,7 @@ mod describe;
 mod document;
 mod expression;
 mod from;
+mod joins;
 mod names;
 pub mod narrow;
 mod path;

@@ -51,6 +51,8 @@ pub struct Relation<'a> {
     pub read: Option<usize>,
     /// Aliases of the joins in parentheses around it.
     pub joins: Vec<String>,
+    /// `None` also for the recursive use of a common, which has to stay as it is.
+    pub subquery: Option<super::joins::Subquery>,
 }
 
 impl Relation<'_> {
@@ -77,6 +79,7 @@ pub struct Uses {
     pub other_column: bool,
     pub path: bool,
     pub aggregate: bool,
+    pub window: bool,
 }
 
 #[derive(Clone)]
@@ -105,6 +108,8 @@ pub struct Scope<'a> {
     pub aliases: Vec<Alias<'a>>,
     pub windows: &'a [WindowDef<'a>],
     pub stage: Stage,
+    /// True in `FROM` and `WHERE`.
+    pub is_joining: bool,
     /// The lowercase names in `GROUP BY`.
     pub grouped: Vec<String>,
 }
@@ -306,7 +311,7 @@ impl<'a> Rewriter<'a> {
             );
         }
         // An aggregate would count the rows of the subquery.
-        if level + 1 < self.scopes.len() && alias.uses.aggregate {
+        if level + 1 < self.scopes.len() && (alias.uses.aggregate || alias.uses.window) {
             alias.term.named(alias.label.clone())
         } else {
             alias.term.clone()
@@ -343,11 +348,15 @@ impl<'a> Rewriter<'a> {
         };
         let mut is_doubtful = alias
             .is_some_and(|Alias { uses, .. }| uses.other_column && !uses.field && !uses.aggregate)
+            || self.scopes[level].stage == Stage::Grouping
+                && alias.is_some_and(|alias| {
+                    alias.uses.field && !alias.uses.aggregate && alias.term.sql != column.term.sql
+                })
             || name != "id" && others.iter().any(|other| other.rank == Rank::Internal);
         // Who reads a topic by paths may not expect its fields as columns.
         for outer in self.scopes[..level]
             .iter()
-            .filter(|_| self.found.sources[source].columns.contains(&Stored::Value))
+            .filter(|_| self.found.sources.iter().any(|any| any.columns.contains(&Stored::Value)))
         {
             is_doubtful |= outer.columns(None, name)?.iter().any(|other| other.rank == Rank::Declared)
                 || outer.aliases.iter().any(|alias| alias.name.eq_ignore_ascii_case(name));
@@ -383,8 +392,16 @@ impl<'a> Rewriter<'a> {
         text
     }
 
+    pub(super) fn question_order(&mut self, term: &Term<'a>) {
+        if term.kind == Type::Text && term.traits.is_inferred && term.document.is_mostly_ordered() {
+            let warning = "a field is ordered as text, as not all its values are numbers or durations: convert it with CAST";
+            self.warn(term.document.source(), warning);
+        }
+    }
+
     /// Notes a text that is sorted.
     pub(super) fn note_sorted(&mut self, term: &Term<'a>) {
+        self.question_order(term);
         self.found.sorted.extend(term.origin.clone().filter(|_| term.kind == Type::Text));
     }
 }

@@ -124,7 +124,7 @@ impl<'a> Rewriter<'a> {
             sql += &self.condition(keyword, count)?;
         }
         self.scopes.pop();
-        self.uses.aggregate = uses.aggregate;
+        (self.uses.aggregate, self.uses.window) = (uses.aggregate, uses.window);
         Ok(Query { sql: self.definitions(outer) + &sql, columns: arms[0].columns() })
     }
 
@@ -321,15 +321,20 @@ impl<'a> Rewriter<'a> {
                 return leads.zip(rows).map(|(before, row)| self.row(before, row)).collect();
             }
         };
+        self.scope().is_joining = true;
         let tables = from.as_ref().map(|from| self.tables(from)).transpose()?;
+        self.scope().is_joining = false;
         let mut outputs = self.outputs(columns, purpose)?;
         for Output { column, .. } in
             outputs.iter_mut().filter(|_| *distinctness == Some(Distinctness::Distinct))
         {
             column.term = column.term.identity();
         }
+        self.scope().is_joining = true;
+        let filter = self.condition("WHERE", condition)?;
         let mut after = clause("FROM", tables.map(|pieces| self.pieces(pieces)).transpose()?.as_slice());
-        after += &self.condition("WHERE", condition)?;
+        after += &filter;
+        self.scope().is_joining = false;
         self.scope().stage = Stage::Grouping;
         let group =
             |value| Ok(collated(value, &mut |value| self.grouped(&outputs, value, purpose))?.identity().sql);

@@ -98,6 +98,8 @@ pub struct Traits {
     pub is_loose: bool,
     /// A time that is also the number that is stored, as in the JSON of Confluent's tools.
     pub has_ticks: bool,
+    /// A real that counts these ticks since 1970.
+    pub unit: Option<Temporal>,
     /// The statement gives it a collation.
     pub is_collated: bool,
 }
@@ -262,9 +264,13 @@ impl Term<'_> {
         )
     }
 
+    pub fn unit(&self) -> Option<Temporal> {
+        self.kind.epoch().or(self.traits.unit)
+    }
+
     /// A number of ticks as its time; any other value as it is.
     pub fn time(&self) -> Self {
-        self.kind.epoch().map_or_else(|| self.scalar(), |unit| self.counted(unit, unit.tick()))
+        self.unit().map_or_else(|| self.scalar(), |unit| self.counted(unit, unit.tick()))
     }
 
     pub fn seconds(&self, time: Temporal) -> Self {
@@ -282,7 +288,7 @@ impl Term<'_> {
 
     /// True for a time or a constant that is comparable with this kind of time.
     pub fn is_time(&self, kind: Kind) -> bool {
-        let own = self.kind.epoch().or(self.scalar().kind.time());
+        let own = self.unit().or(self.scalar().kind.time());
         own.is_some_and(|own| own.kind.is_comparable(kind))
             || self.quoted().is_some_and(|text| time::parse(text, kind).is_some())
     }

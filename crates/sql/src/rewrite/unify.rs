@@ -30,6 +30,10 @@ pub fn unify<'a>(terms: &mut [Term<'a>], are_compared: bool) -> Result<Term<'a>>
         is_loose: any(|traits| traits.is_loose),
         is_collated: any(|traits| traits.is_collated),
         has_ticks: false,
+        unit: terms
+            .iter()
+            .find_map(|term| term.traits.unit)
+            .filter(|unit| terms.iter().all(|term| term.unit() == Some(*unit))),
     };
     let document = Document::union(&terms);
     let first = terms.first().map_or(Type::Null, |term| term.kind);

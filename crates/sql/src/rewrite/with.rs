@@ -51,11 +51,11 @@ impl<'a> Rewriter<'a> {
             .visible
             .iter()
             .rfind(|index| folded(self.commons[**index].written.tbl_name.0).eq_ignore_ascii_case(name))?;
-        Some(
-            self.define(index)
-                .and_then(|()| self.columns_of(index))
-                .map(|columns| self.derived(&format!("common{index}"), columns)),
-        )
+        Some(self.define(index).and_then(|()| self.columns_of(index)).map(|columns| {
+            let (sql, mut relation) = self.derived(&format!("common{index}"), columns);
+            relation.subquery.take_if(|_| self.commons[index].definition.is_none());
+            (sql, relation)
+        }))
     }
 
     fn columns_of(&self, index: usize) -> Result<Vec<Column<'a>>> {

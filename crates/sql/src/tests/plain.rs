@@ -8,10 +8,13 @@ use crate::supervisor::SHARED;
 fn topics() -> Batches {
     let orders = [
         r#"{"id":100,"status":"FAILED","total":25,"qty":2,"day":"2026-01-31","due":"2026-03-02","fee":"9.50","took":"9s","last":"MÜLLER",
-            "at":"2026-03-01T10:00:00+02:00","code":200,"items":[{"price":3},{"price":0.5}],"e":1,"E":2,"big":18446744073709551615}"#,
+            "at":"2026-03-01T10:00:00+02:00","code":200,"items":[{"price":3},{"price":0.5}],"e":1,"E":2,"big":18446744073709551615,
+            "ended":"2026-01-01","zip":"10115","tip":"9"}"#,
         r#"{"id":101,"status":"PAID","total":9.5,"qty":2,"day":"2026-03-02","due":"2026-03-04","fee":"120.00","took":"2m0s","last":"1984",
-            "at":"2026-03-01T09:00:00.000+0000","code":"timeout","items":[],"ms":1772359200000,"big":18446744073709551614}"#,
-        r#"{"id":102,"status":"PAID","total":NaN,"took":"120ms","at":"2026-03-01 08:00:00","code":"404","us":"03/01/2026","rare":true}"#,
+            "at":"2026-03-01T09:00:00.000+0000","code":"timeout","items":[],"ms":1772359200000,"big":18446744073709551614,
+            "ended":"","zip":"80331","tip":"10"}"#,
+        r#"{"id":102,"status":"PAID","total":NaN,"took":"120ms","at":"2026-03-01 08:00:00","code":"404","us":"03/01/2026","rare":true,
+            "ended":"0000-00-00","tip":"N/A","n\u0000":1}"#,
     ];
     let keys = [100_i64, 101, -1].map(i64::to_be_bytes);
     let records: Vec<_> =
@@ -45,6 +48,8 @@ async fn a_field_is_a_column_in_every_query() {
         select qty, count(*) from t full join u using (qty) group by 1 => NULL|1 2|2 7|1
         select status, count(*) as qty from t group by 1 having qty > 1 => PAID|2
         select n from (select id from t) as x (n) limit 1 => 100
+        select lag(id) over (order by id) id from t order by -id => 101 100 NULL
+        select date(at) as day from t group by day limit 1 => 2026-03-01; warning: day means the field
         select qty from t, u => error: ambiguous column name: qty
         select totl from t => error: The fields of t are
         select items.price from t => error: items->>'price'
@@ -89,6 +94,12 @@ async fn a_field_has_one_type_for_all_operations() {
         select sum(took), min(took), extract(epoch from max(took)) / 100 from t => 129.120s|120ms|1.2
         select min(code), max(code), sum(code), sum(code = 404) from t => 200|404|604|1; warning: 'timeout' is not a number
         select code from t order by code desc => 404 200 timeout; warning: 'timeout' is not a number
+        select id, max(code) from t => 102|404; warning: 'timeout' is not a number
+        select id, max(code), max(code, 0) from t where id = 101 => 101|timeout|NULL; warning: 'timeout' is not a number
+        select sum(ended < date '2026-02-01'), count(date(ended)) from t => 1|1; warning: is not a time
+        select zip from t where zip between '1' and '3' => 10115
+        select max(tip) from t where tip != 'N/A' => 9; warning: ordered as text
+        select timestamp + 5000 > extract(epoch from timestamp '1970-01-01 00:01'), timestamp + 5000 > unixepoch(timestamp) + 9.5 from u => 0|0
         select count(distinct big), max(big) from t => 2|18446744073709551615
         select key, hex(key) from t where key = id order by key desc limit 1 => 101|0000000000000065; warning: 64-bit integers",
     )
@@ -146,6 +157,28 @@ async fn the_last_of_many_records_can_change_a_type() {
     records[1_500] = br#"{"n":1,"rare":1}"#;
     records[2_999] = br#"{"n":1.0}"#;
     assert_eq!(rows(&run("select sum(n / 2), sum(rare) from t", values(&records)).await), ["1500.0|1"]);
+}
+
+#[tokio::test]
+async fn joins_on_any_expression_use_an_index() {
+    for (tables, count) in [
+        ("u left join t on t.status = u.key", "1"),
+        ("u left join t on t.status = cast(u.id as text)", "1"),
+        ("t a left join t b on a.status || a.id = b.status || b.id", "3"),
+        ("t a left join t b on (a.status, 1) = (b.status, 1)", "5"),
+        ("t a, json_each(a.items) i left join t b on b.id = i.value->>'price'", "2"),
+        ("t left join (select id, count(*) n from u group by 1) x on x.id = t.id where x.n is null", "2"),
+        ("t a left join (select status || id as name from t) x on x.name = a.status || a.id", "3"),
+    ] {
+        let many = std::iter::repeat_n(topics(), 50).flatten().collect();
+        let plan = rows(&run(&format!("explain query plan select count(*) from {tables}"), many).await);
+        assert!(plan.iter().any(|step| step.contains("SEARCH")), "{tables}: {plan:?}");
+        assert_eq!(
+            rows(&run(&format!("select count(*) from {tables}"), topics()).await),
+            [count],
+            "{tables}"
+        );
+    }
 }
 
 #[tokio::test]
