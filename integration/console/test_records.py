@@ -135,6 +135,14 @@ def test_sql_opens_the_shown_part_of_a_topic_and_keeps_decimals(visit, busy):
     assert "[[142.67],[152.70]]" in busy.request("/sql?q=select+amount+from+refunds+limit+2&format=json").text
 
 
+def test_sql_keeps_the_deserializer(visit, single):
+    single.seed(topics={"shorts": {"key_encoding": "int16", "records": [{"key": 935, "value": "{}"}]}})
+    page = visit(single)
+    page.goto("/topics/shorts?key_encoding=int16")
+    press(page, "Query with SQL")
+    assert cells(page, "Result")[0][3] == "935"
+
+
 def test_an_order_of_topics_continues_over_pages(single):
     counts = {f"paged-{number:03}": number * 7 % 5 for number in range(130)}
     single.seed(topics={name: {"records": [{"value": "x"}] * count} for name, count in counts.items()})
