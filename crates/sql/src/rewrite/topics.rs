@@ -103,11 +103,12 @@ impl<'a> Rewriter<'a> {
                 exact: Some(of(Type::Blob).into()),
                 ..of(Type::Blob).wrap("klamm_binary(", ")", Type::Integer)
             },
+            // `+` drops the affinity, which would rule out indexes.
             Stored::Key | Stored::Value if is_chosen(Shape::Integer) => {
-                of(Type::Any).wrap("CAST(klamm_unless_blob(", ") AS INTEGER)", Type::Integer)
+                of(Type::Any).wrap("(+CAST(klamm_unless_blob(", ") AS INTEGER))", Type::Integer)
             }
             Stored::Key | Stored::Value if is_chosen(Shape::Float) => {
-                of(Type::Any).wrap("CAST(nullif(klamm_unless_blob(", "), 'null') AS REAL)", Type::Real)
+                of(Type::Any).wrap("(+CAST(nullif(klamm_unless_blob(", "), 'null') AS REAL))", Type::Real)
             }
             Stored::Key | Stored::ValueText => {
                 let has_times = document.kinds() & (DATE | TIMESTAMP) != 0;
