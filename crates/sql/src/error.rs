@@ -61,6 +61,10 @@ impl From<rusqlite::Error> for Error {
                 "cannot use a temporary file ({error}): start klamm with TMPDIR set to a writable directory. In a \
                  read-only container, mount one at /var/tmp or /tmp"
             )),
+            _ if error.to_string() == "malformed JSON" => Self::Failed(
+                "malformed JSON: exclude such values with json_valid(…). After ||, a path needs parentheses"
+                    .to_owned(),
+            ),
             _ => Self::Failed(error.to_string()),
         }
     }

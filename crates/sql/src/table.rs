@@ -156,7 +156,7 @@ impl Input {
         });
         let undecoded = self.first_undecoded.as_ref().map(|first| {
             let count = self.undecoded;
-            format!("keys or values not decoded: {count}. Such a key is a blob, and such a value NULL. First, {first}")
+            format!("keys or values not decoded: {count}. Such a key is a blob or NULL, and such a value NULL. First, {first}")
         });
         let count =
             |count: u64, what: &str, effect: &str| (count > 0).then(|| format!("{what}: {count}. {effect}"));

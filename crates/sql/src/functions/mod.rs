@@ -12,6 +12,7 @@ use rusqlite::functions::{Context, FunctionFlags};
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, Result};
 
+use crate::columns::is_json;
 use crate::supervisor::Limits;
 use klamm_schema::value::connect::Envelope;
 
@@ -41,6 +42,7 @@ const SCALARS: &[(&str, i32, Scalar)] =
         ("klamm_unless_blob", 1, |call| {
             if call.get_raw(0).as_blob().is_ok() { Ok(Value::Null) } else { call.get(0) }
         }),
+        ("klamm_json", 1, |call| if is_json(&text(call.get_raw(0))) { call.get(0) } else { Ok(Value::Null) }),
         ("klamm_order", 2, |call| order([call.get_raw(0), call.get_raw(1)]).map(Value::from)),
     ];
 

@@ -33,16 +33,19 @@ pub const SCALARS: &[(&str, i32, Scalar)] = &[
         })
     }),
     ("klamm_binary", 1, |call| Ok(call.get_raw(0).as_blob().ok().and_then(binary_integer).into())),
-    ("klamm_float", 1, |call| match call.get(0)? {
-        Value::Integer(whole) if whole.unsigned_abs() <= EXACT_INTEGERS => Ok(Value::Real(whole as f64)),
-        other => Ok(other),
+    ("klamm_float", 1, |call| match call.get::<i64>(0) {
+        Ok(whole) if whole.unsigned_abs() <= EXACT_INTEGERS => Ok(Value::Real(whole as f64)),
+        _ => call.get(0),
     }),
     ("klamm_quotient", 2, |call| match (call.get::<i64>(0), call.get::<i64>(1)) {
         (Ok(one), Ok(other)) => {
-            if one.checked_rem(other).is_some_and(|remainder| remainder != 0) {
+            // A time since 1970 is no price.
+            if (one as f64) < super::time::RECENT_SECONDS.start
+                && one.checked_rem(other).is_some_and(|remainder| remainder != 0)
+            {
                 warn("division", || {
                     format!(
-                        "{one} / {other} was divided as integers, but other values may have fractions: choose with cast(… as real) or cast(… as integer)"
+                        "{one} / {other} was divided as integers, but JSON may write 25.0 as 25: choose with cast(… as real) or cast(… as integer)"
                     )
                 });
             }

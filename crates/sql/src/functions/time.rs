@@ -10,7 +10,7 @@ use rusqlite::functions::Context;
 use rusqlite::types::{Value, ValueRef};
 
 use super::number::{number, packed, to_decimal};
-use super::{Scalar, failed, is_word, not_a, skip, text};
+use super::{Scalar, failed, is_word, not_a, skip, text, warn};
 use klamm_schema::value::time::{Kind, Temporal};
 
 pub const SECOND: i128 = 1_000_000_000;
@@ -21,6 +21,8 @@ const EPOCH: Date = civil::date(1970, 1, 1);
 /// The years 0 to 9999, outside of which SQLite's date functions give NULL.
 const JULIAN_DAYS: std::ops::Range<f64> = 1_721_059.5..5_373_484.5;
 const UNIX_SECONDS: std::ops::Range<f64> = -62_167_219_200.0..253_402_300_800.0;
+/// About the years 2001 to 2096.
+pub const RECENT_SECONDS: std::ops::Range<f64> = 1e9..4e9;
 /// How Debezium writes the ends of time with a zone.
 const INFINITIES: [(&str, i128); 2] = [("-infinity", i128::MIN), ("infinity", i128::MAX)];
 /// Starts the nanoseconds of a time that has no ISO 8601 text.
@@ -69,6 +71,18 @@ pub const SCALARS: &[(&str, i32, Scalar)] = &[
         let later = Span::new().try_months(months).and_then(|span| date.checked_add(span));
         seconds(midnight(later.map_err(|_| failed("the date is out of range".to_owned()))?) + clock)
     }),
+    // Checks a number that is compared with ticks since 1970.
+    ("klamm_plausible", 3, |call| {
+        let (count, digits) = (call.get::<f64>(0)?, temporal(call)?.digits);
+        let is_recent = |digits: u8| RECENT_SECONDS.contains(&(count / 10_f64.powi(digits.into())));
+        if [0, 3, 6, 9].into_iter().any(|other| other != digits && is_recent(other)) {
+            let unit = ["seconds", "milliseconds", "microseconds", "nanoseconds"][usize::from(digits / 3)];
+            warn("epoch", || {
+                format!("{count} is compared with {unit} since 1970, but seems to have another unit")
+            });
+        }
+        call.get(0)
+    }),
     ("klamm_truncate", 2, truncate),
     ("klamm_extract", 2, extract),
     ("klamm_extract_length", 2, |call| {
@@ -102,18 +116,22 @@ pub fn parse(text: &str, kind: Kind) -> Option<i128> {
     if kind.is_instant() { instant(text) } else { kind.parse(text).map(|(nanos, _)| nanos) }
 }
 
-/// True for a duration as Protobuf, Go or Java write it. `5m` may be something else.
+/// True for a duration as Protobuf, Go or Java write it. `5m` and `1980s` may be something else.
 pub fn is_duration(text: &str) -> bool {
     let has_seconds =
         text.starts_with(|first: char| first.is_ascii_digit() || first == '-') && text.ends_with('s');
-    (has_seconds && !text.contains(' ') || text.starts_with("PT")) && Kind::Duration.parse(text).is_some()
+    let is_decade = matches!(text.as_bytes(), [b'1', b'9', _, b'0', b's'] | [b'2', b'0', _, b'0', b's']);
+    (has_seconds && !is_decade && !text.contains(' ') || text.starts_with("PT"))
+        && Kind::Duration.parse(text).is_some()
 }
 
 /// True for a text that orders well among times without being one, such as `2026-01` or `2026-02-31`.
 pub fn is_bound(text: &str) -> bool {
     let pattern =
         text.trim_end_matches(['Z', '~']).replace(|one: char| one.is_ascii_digit(), "0").replace('T', " ");
-    "0000-00-00 00:00:00.000000000".starts_with(&pattern) && !matches!(pattern.len(), 1..=3 | 6 | 9 | 12)
+    "0000-00-00 00:00:00.000000000".starts_with(&pattern)
+        && !matches!(pattern.len(), 1..=3 | 6 | 9 | 12)
+        && text.get(5..7).is_none_or(|month| month <= "12" || month == "99")
 }
 
 /// Orders times by their instants, and other texts as among times that are written as `2026-01-31 12:00:00.5` in UTC.

@@ -145,12 +145,8 @@ impl<'a> Rewriter<'a> {
             ("/", ..) if result.kind == Type::Integer && result.traits.is_inferred => {
                 // A record that is not read may have a fraction.
                 self.done.needs_all = true;
-                if self.topics.into_iter().flatten().any(|topic| topic.is_partial) {
-                    result = Term {
-                        origin: None,
-                        ..result.named(format!("klamm_quotient({}, {})", terms[0].sql, terms[1].sql))
-                    };
-                }
+                let Term { sql, origin, .. } = render("klamm_quotient", &terms, &Clauses::default());
+                result = Term { sql, origin, ..result };
             }
             ("/", ..) => {}
             _ => {

@@ -36,7 +36,7 @@ impl<'a> Rewriter<'a> {
     pub(super) fn compare(&mut self, left: &Term<'a>, operator: &str, right: &Term<'a>) -> Result<String> {
         let Operands { mut terms, are_mixed } = self.operands(left, right, is_order(operator))?;
         if matches!(operator, "=" | "IS") {
-            self.index(&mut terms);
+            self.index([left, right], &mut terms);
         }
         let [left, right] = terms;
         let results = match operator {
@@ -184,8 +184,11 @@ fn convert<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
         Type::Epoch(unit) if other.unit().is_some_and(|own| own.tick() != unit.tick()) => {
             times(&one.time(), unit, other, is_order)
         }
-        Type::Integer if other.traits.is_loose && is_unquoted_date(one) => wrong_time(Temporal::DATE, one),
+        _ if is_unquoted_date(one) => wrong_time(Temporal::DATE, one),
         Type::Epoch(unit) if is_unquoted_date(other) => wrong_time(unit, other),
+        _ if is_unquoted_date(other) => refuse(
+            "a date needs quotes, and a number a unit, as in date(seconds, 'unixepoch') > '2026-01-31'",
+        ),
         // Its numbers count in the same unit.
         Type::Epoch(unit) if !is_numeral && !other.kind.is_number() || other.traits.is_loose => {
             let counted = Term { kind: Type::Text, traits: other.traits, ..other.counted(unit, unit.tick()) };
@@ -196,7 +199,7 @@ fn convert<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
         }
         Type::Any if is_order && other.quoted().is_none_or(|text| !is_word(text)) => mixed(one, other),
         Type::Any => plain(one.map("klamm_plain(", ")"), other.map("klamm_plain(", ")")),
-        Type::Numeral if other.literal.is_some() && one.document.has_codes() => unchanged(),
+        Type::Numeral if other.kind == Type::Text && one.document.has_codes() => unchanged(),
         Type::Numeral if is_order && is_numeral && (is_mixed(one) || is_mixed(other)) => mixed(one, other),
         Type::Numeral if is_order && (is_numeral || other.literal.is_none()) => collated("numeral"),
         Type::Text if is_order && (one.traits.is_loose || other.traits.is_loose) => collated("time"),
@@ -207,11 +210,7 @@ fn convert<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
 /// JSON is compared with JSON by its text, and with anything else by its value.
 fn json<'a>(json: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Operands<'a>> {
     let value = json.scalar();
-    let is_of_json = |text: &str| {
-        let is_quoted =
-            matches!(value.kind, Type::Numeral | Type::Integer | Type::Real) && text.parse::<f64>().is_ok();
-        is_json(text) && !is_quoted
-    };
+    let is_of_json = |text: &str| is_json(text) && text.parse::<f64>().is_err();
     match (value.kind, other.quoted()) {
         (_, Some(text)) if is_of_json(text) => plain(json.clone(), other.clone()),
         (Type::Json, text)
@@ -290,7 +289,10 @@ fn times<'a>(one: &Term<'a>, time: Temporal, other: &Term<'a>, is_order: bool) -
 }
 
 fn numbers<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Operands<'a>> {
-    let is_exact = one.kind.scale().is_some() || other.kind.scale().is_some();
+    let is_huge = |digits: &String| digits.parse::<i64>().is_err() && digits.parse::<i128>().is_ok();
+    let is_exact = [one, other]
+        .iter()
+        .any(|term| term.kind.scale().is_some() || term.literal.as_ref().is_some_and(is_huge));
     if !other.may_be_number() && !is_mixed(one) && (is_order || !one.traits.is_inferred) {
         return refuse(format!(
             "a number is compared with the text {}: write a number, or convert the other side",
@@ -303,7 +305,18 @@ fn numbers<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
         {
             true => mixed(&if is_mixed(one) { one.map("klamm_plain(", ")") } else { one.clone() }, other),
             false if is_exact => plain(one.decimal(), other.decimal()),
-            false => plain(one.clone(), other.number(false)),
+            false => {
+                let [one, other] = [(one, other), (other, one)].map(|(own, peer)| {
+                    match peer
+                        .unit()
+                        .filter(|unit| own.unit().is_none() && matches!(unit.kind, Kind::Local | Kind::Utc))
+                    {
+                        Some(unit) => own.number(false).timed("plausible", unit, Type::Number),
+                        None => own.number(false),
+                    }
+                });
+                plain(one, other)
+            }
         };
     }
     let [one, other] = [one, other].map(|term| match (is_sure(term), is_exact) {

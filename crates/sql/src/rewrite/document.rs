@@ -109,6 +109,10 @@ impl<'a> Document<'a> {
             && self.0.iter().filter_map(|part| part.seen).map(|seen| seen.lead).sum::<i64>() > 0
     }
 
+    pub fn is_absent(&self) -> bool {
+        self.0.iter().all(|part| part.seen.is_none() && !part.is_unknown)
+    }
+
     pub fn source(&self) -> Option<usize> {
         self.0.first().map(|part| part.source)
     }

@@ -256,6 +256,9 @@ impl<'a> Rewriter<'a> {
         match operator {
             O::ArrowRight | O::ArrowRightShift => {
                 let (json, path) = (self.document(left)?, self.term(right)?);
+                if matches!(right, Expr::Id(name) if name.0.starts_with('"')) {
+                    self.warn(None, &format!("{right} is a column, whose value is taken as the path. A name needs single quotes"));
+                }
                 self.member(&json, &path, operator == O::ArrowRightShift)
             }
             O::Is | O::IsNot if is_boolean(right) => {

@@ -36,8 +36,8 @@ impl Subquery {
 }
 
 impl<'a> Rewriter<'a> {
-    /// Takes the operands of `=`.
-    pub(super) fn index(&mut self, terms: &mut [Term<'a>; 2]) {
+    /// Takes the operands of `=`, as they were written and after their conversion.
+    pub(super) fn index(&mut self, written: [&Term<'a>; 2], terms: &mut [Term<'a>; 2]) {
         if self.topics.is_none()
             || !self.scope().is_joining
             || terms.iter().any(|term| term.literal.is_some())
@@ -48,15 +48,17 @@ impl<'a> Rewriter<'a> {
         if used.iter().any(BTreeSet::is_empty) || !used[0].is_disjoint(&used[1]) {
             return;
         }
-        for (term, used) in terms.iter_mut().zip(used) {
+        for ((term, used), written) in terms.iter_mut().zip(used).zip(written) {
             let Some(label) = used.first().filter(|_| used.len() == 1) else { continue };
             let (prefix, mut origin) = (format!("{label}."), None);
             for relation in &mut self.scope().relations {
                 match (&mut relation.subquery, relation.columns.first().map(|column| &column.term)) {
                     (Some(subquery), _) if subquery.label != *label => {}
-                    // If SQLite merges the subquery, it uses the index of the topic.
+                    // Only the conversion of a column is sure to keep the NULL of an outer join. Anything else can use the
+                    // index of the topic, if SQLite merges the subquery.
                     (Some(_), _)
-                        if can_fail(term)
+                        if !written.sql.starts_with(&prefix)
+                            || can_fail(term)
                             || term.traits.is_collated
                             || term.sql.starts_with(&prefix) && term.origin.is_some() =>
                     {

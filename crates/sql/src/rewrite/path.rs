@@ -149,6 +149,11 @@ impl<'a> Rewriter<'a> {
                     target.path.sql
                 );
                 self.warn(document.source(), &warning);
+            } else if field.is_none() && document.kinds() & OBJECT != 0 && target.document.is_absent() {
+                self.warn(
+                    document.source(),
+                    &format!("no record that was read has '{name}' at the path {}", target.path.sql),
+                );
             }
         }
         if is_changed {
@@ -169,6 +174,9 @@ impl<'a> Rewriter<'a> {
         }
         let Target { path, document, is_labelled, part } = self.follow(json, path)?;
         let json = Term { origin: json.origin.clone().filter(|_| path.literal.is_some()), ..json.clone() };
+        // A string among objects has no members.
+        let has_strings = json.kind != Type::Json && json.document.kinds() & (ARRAY | OBJECT) != 0;
+        let json = if has_strings { json.map("klamm_json(", ")") } else { json };
         Ok(match (part, is_value, is_labelled) {
             (Some(place), ..) => {
                 json.wrap("CAST(substr(", &format!(" ->> {}, {place}) AS INTEGER)", path.sql), Type::Integer)

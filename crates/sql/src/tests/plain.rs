@@ -9,10 +9,10 @@ fn topics() -> Batches {
     let orders = [
         r#"{"id":100,"status":"FAILED","total":25,"qty":2,"day":"2026-01-31","due":"2026-03-02","fee":"9.50","took":"9s","last":"MÜLLER",
             "at":"2026-03-01T10:00:00+02:00","code":200,"items":[{"price":3},{"price":0.5}],"e":1,"E":2,"big":18446744073709551615,
-            "ended":"2026-01-01","zip":"10115","tip":"9"}"#,
+            "ended":"2026-01-01","zip":"10115","tip":"9","body":{"n":1}}"#,
         r#"{"id":101,"status":"PAID","total":9.5,"qty":2,"day":"2026-03-02","due":"2026-03-04","fee":"120.00","took":"2m0s","last":"1984",
             "at":"2026-03-01T09:00:00.000+0000","code":"timeout","items":[],"ms":1772359200000,"big":18446744073709551614,
-            "ended":"","zip":"80331","tip":"10"}"#,
+            "ended":"","zip":"80331","tip":"10","body":"ok"}"#,
         r#"{"id":102,"status":"PAID","total":NaN,"took":"120ms","at":"2026-03-01 08:00:00","code":"404","us":"03/01/2026","rare":true,
             "ended":"0000-00-00","tip":"N/A","n\u0000":1}"#,
     ];
@@ -80,7 +80,7 @@ async fn queries_from_before_fields_were_columns_keep_their_results() {
 #[tokio::test]
 async fn a_field_has_one_type_for_all_operations() {
     check(
-        "select sum(total / qty), sum(value->>'total' / 2), max(total) / 2, sum(id / qty) from t => 17.25|17.25|12.5|100
+        "select sum(total / qty), sum(value->>'total' / 2), max(total) / 2, sum(id / qty) from t => 17.25|17.25|12.5|100; warning: divided as integers
         select total / qty from t limit 1 => 12.5
         select qty / 2 from u where offset = 0 => 3; warning: divided as integers
         select i.value->>'price' / 2 from t, json_each(items) i => 1.5 0.25
@@ -121,6 +121,12 @@ async fn sqlite_does_not_guess() {
         select round(774, -2), 2.5 % 2, -7 % 2 => 800.0|0.5|-1
         select items[1] from t => error: items->>0
         select id::text from t => error: cast(x as type)
+        select body->>'n' from t => 1 NULL NULL
+        select count(body->>'m') from t => 0; warning: no record that was read has 'm'
+        select count(*) from t where ms > unixepoch('2027-01-01') => 1; warning: another unit
+        select 1 from t where at > '2026-31-01' => error: write it as
+        select 1 from t where ms > 2026-06-01 => error: needs quotes
+        select '89014103211118510721' = 89014103211118510720 => 0
         select now() => error: current_timestamp",
     )
     .await;
@@ -162,6 +168,10 @@ async fn the_last_of_many_records_can_change_a_type() {
 #[tokio::test]
 async fn joins_on_any_expression_use_an_index() {
     for (tables, count) in [
+        (
+            "t left join (select id, sum(qty) n from u group by 1) x using (id) where t.qty = coalesce(x.n, 2)",
+            "1",
+        ),
         ("u left join t on t.status = u.key", "1"),
         ("u left join t on t.status = cast(u.id as text)", "1"),
         ("t a left join t b on a.status || a.id = b.status || b.id", "3"),

@@ -133,18 +133,6 @@ async fn values_keep_their_meaning() {
             "1|1|1|00:00:00",
         ),
         ("select cast(time(timestamp) as integer) from t limit 1", "22; warning: leading digits"),
-        ("select * from ((select amount, id from t) join (select 1 id) using (id)) x", "0.10|1"),
-        ("select 1 from t join j using (id)", "1 1"),
-        ("select 1 from t join (select key as id from j) using (id)", "1 1"),
-        ("select id from t except select key from j", "3"),
-        (
-            "select cast(coalesce(at, 'none') as date) from t",
-            "2026-01-01 2026-01-01 NULL; warning: 'none' is not a time",
-        ),
-        ("select id from t union select id from j", "1 2 3"),
-        ("select n from j intersect values ('0.1')", "0.1"),
-        ("select count(distinct k) from (select key k from j union all select id from t)", "3"),
-        ("select max(key) from j union select id from t", "1 2 3"),
     ] {
         wrong.extend(difference(sql, topics(), expected).await);
     }
@@ -217,6 +205,18 @@ async fn types_survive_unions_and_alternatives() {
         ("select coalesce(at, 'within 30 days') from t where id = 3", "within 30 days"),
         ("select s from j where at < '2026-01-01 08:00'", "a"),
         ("select count(*), sum(n) from (select key, 1 n from j union all select id, 2 from t)", "5|8"),
+        ("select * from ((select amount, id from t) join (select 1 id) using (id)) x", "0.10|1"),
+        ("select 1 from t join j using (id)", "1 1"),
+        ("select 1 from t join (select key as id from j) using (id)", "1 1"),
+        ("select id from t except select key from j", "3"),
+        (
+            "select cast(coalesce(at, 'none') as date) from t",
+            "2026-01-01 2026-01-01 NULL; warning: 'none' is not a time",
+        ),
+        ("select id from t union select id from j", "1 2 3"),
+        ("select n from j intersect values ('0.1')", "0.1"),
+        ("select count(distinct k) from (select key k from j union all select id from t)", "3"),
+        ("select max(key) from j union select id from t", "1 2 3"),
     ] {
         wrong.extend(difference(sql, topics(), expected).await);
     }
