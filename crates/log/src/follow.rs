@@ -98,7 +98,7 @@ impl Partition {
             return refused.map_or(Ok(None), Err);
         }
         inner.replicated_bytes += bytes;
-        self.put_gaps(inner.gaps.fetched(*gaps, first_offset), &mut inner, &mut ops);
+        self.put_gaps(inner.gaps.cleaned(gaps.purged_to, gaps.replaced_to), &mut inner, &mut ops);
         ops.put(&Key::PartitionState { partition: self.id() }, inner.state().encode());
         let appended = Appended {
             base_offset: first_offset,

@@ -69,7 +69,7 @@ mod walk;
 mod watch;
 
 #[doc(hidden)]
-pub use compaction::gaps::{Compacted, Partial};
+pub use compaction::gaps::Compacted;
 pub use compaction::{CleanerMetrics, CleanerSettings};
 pub use follow::LeaderResponse;
 pub use import::{LogHistory, LogImport};

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::Partial;
 use super::leadership::{
     Brokers, FollowerFetch, IsrAccepted, IsrOutcome, IsrProposal, LeaderAssignment, LeaderContext, Leadership,
 };
@@ -48,9 +47,6 @@ pub struct ReplicaFetch {
     pub last_fetched_epoch: LeaderEpoch,
 }
 
-/// A fetch, and the [`Partition::partial`] of its sender.
-type RefusedFetch = (ReplicaFetch, Option<Partial>);
-
 /// State of a follower.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Follower {
@@ -59,7 +55,7 @@ pub struct Follower {
     /// High watermark of the leader's last response.
     pub high_watermark: Offset,
     /// Last fetch of each replica while this node is elected but has not recovered; empty otherwise.
-    refused: BTreeMap<NodeId, Option<RefusedFetch>>,
+    refused: BTreeMap<NodeId, Option<ReplicaFetch>>,
 }
 
 /// Role of this node for a partition.
@@ -95,7 +91,7 @@ impl Role {
     }
 
     /// Fetches of the replicas, if this node awaits its recovery.
-    fn refused(&self) -> Option<&BTreeMap<NodeId, Option<RefusedFetch>>> {
+    fn refused(&self) -> Option<&BTreeMap<NodeId, Option<ReplicaFetch>>> {
         match self {
             Self::Follower(follower) => Some(&follower.refused).filter(|refused| !refused.is_empty()),
             Self::Leader(_) | Self::Quorum { .. } | Self::Offline => None,
@@ -259,12 +255,6 @@ impl Partition {
 
     /// Returns the last fetch of each replica since [`Self::await_recovery`]. It tells where that replica's log ends.
     pub fn refused_fetches(&self) -> Vec<ReplicaFetch> {
-        self.refused_logs().into_iter().map(|(fetch, _)| fetch).collect()
-    }
-
-    /// [`Self::refused_fetches`], each with the [`Self::partial`] of its sender.
-    #[doc(hidden)]
-    pub fn refused_logs(&self) -> Vec<RefusedFetch> {
         let inner = self.inner.lock();
         inner.role.refused().into_iter().flat_map(BTreeMap::values).flatten().copied().collect()
     }
@@ -377,30 +367,17 @@ impl Partition {
         self: &Arc<Self>,
         fetch: &ReplicaFetch,
     ) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
-        self.note_fetch(fetch, None)
-    }
-
-    /// [`Self::replica_fetch`], with the [`Self::partial`] of the follower. If this log lacks the records that would
-    /// complete that one, it diverges at its very end.
-    #[doc(hidden)]
-    pub fn note_fetch(
-        self: &Arc<Self>,
-        fetch: &ReplicaFetch,
-        partial: Option<Partial>,
-    ) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
         let mut inner = self.inner.lock();
         compare_epochs(fetch.current_leader_epoch, inner.leader_epoch)?;
         if let Role::Follower(follower) = &mut inner.role
             && let Some(last) = follower.refused.get_mut(&fetch.replica)
         {
-            *last = Some((*fetch, partial));
+            *last = Some(*fetch);
         }
         let brokers = self.shared.brokers.load();
         let Inner { high_watermark, log_start, log_end, stored_end, .. } = *inner;
         let offset = fetch.offset;
         let diverging = inner.epochs.diverging(fetch.last_fetched_epoch, offset, &(log_start..=log_end));
-        let rest = partial
-            .map(|Partial { to, epoch, .. }| inner.epochs.diverging(epoch, to, &(log_start..=log_end)));
         let Role::Leader(leadership) = &mut inner.role else { return Err(ErrorCode::NotLeaderOrFollower) };
         if !leadership.has_follower(fetch.replica) {
             // Without an epoch it is unknown which of the two is out of date.
@@ -412,9 +389,6 @@ impl Partition {
         }
         if offset < log_start || offset > log_end {
             return Err(ErrorCode::OffsetOutOfRange);
-        }
-        if let (Some(Ok(Some(_))), 0..) = (rest, fetch.last_fetched_epoch) {
-            return Ok(Some((fetch.last_fetched_epoch, offset)));
         }
         let &ReplicaFetch { replica, broker_epoch, log_start: replica_start, .. } = fetch;
         let noted =

@@ -410,10 +410,7 @@ impl Partition {
             inner.cleaned_to = Some(end);
             ops.put(&Key::CleanerCheckpoint { partition }, end.to_be_bytes().to_vec());
         }
-        // A stale log stays partial until it is copied or elected.
-        if !inner.condition.flaws.is_stale {
-            self.put_gaps(inner.gaps.below(end), inner, &mut ops);
-        }
+        self.put_gaps(inner.gaps.below(end), inner, &mut ops);
         (inner.log_end, inner.stored_end) = (end, end);
         // The log may have started within a removed batch.
         (inner.log_start, inner.local_start) = (inner.log_start.min(end), inner.local_start.min(end));

@@ -18,7 +18,7 @@ pub const ALL: [(&str, u16, &str); 5] = [
     (
         "Fetch",
         COMPACTED,
-        "for a follower, how far the leader has compacted and has removed expired tombstones, and where the leader epochs of those records start; from a follower, the offset from which it has only a part of them",
+        "for a follower, how far the leader has compacted and has removed expired tombstones, and where the leader epochs of those records start",
     ),
     ("Produce", REGISTRY, "the schema registry's conditional append to `_schemas`"),
 ];

@@ -362,7 +362,6 @@ impl Fetcher {
                         log_start_offset: log.offsets().log_start,
                         current_leader_epoch: from.current_leader_epoch,
                         last_fetched_epoch: from.last_fetched_epoch,
-                        partial: log.partial(),
                         partition_max_bytes: environment.config.replica_fetch_max_bytes,
                     };
                     state.session.set(key, partition);
@@ -461,20 +460,6 @@ impl Fetcher {
                 } else {
                     followed.errors.record(now_ms, name(code));
                 }
-            }
-            if let Fetched::Diverging { epoch, end_offset, .. } = answer.fetched
-                && (epoch, end_offset) == (asked.last_fetched_epoch, asked.offset)
-                && followed.log.partial().is_some()
-            {
-                let (partition, effect) =
-                    (followed.log.name(), "it is copied again before it rejoins the ISR");
-                klamm_base::warn!(
-                    partition,
-                    effect,
-                    "leader cannot complete the compacted part of this replica"
-                );
-                followed.log.set_stale(true);
-                continue;
             }
             let view = PartitionLog(&followed.log);
             match followed.follower.fetched(asked, answer.fetched, &view, now_ms.get(), backoff_ms) {

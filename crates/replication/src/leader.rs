@@ -152,16 +152,13 @@ fn fetch_request(
         request.with_replica_id(requester.node_id.into())
     };
     for (key, partition) in &fetch.send {
-        let mut fetched = FetchPartition::default()
+        let fetched = FetchPartition::default()
             .with_partition(key.partition)
             .with_current_leader_epoch(partition.current_leader_epoch)
             .with_fetch_offset(partition.fetch_offset)
             .with_last_fetched_epoch(partition.last_fetched_epoch)
             .with_log_start_offset(partition.log_start_offset)
             .with_partition_max_bytes(partition.partition_max_bytes);
-        if let Some(partial) = partition.partial {
-            fetched.unknown_tagged_fields.insert(COMPACTED.into(), partial.encode());
-        }
         match request.topics.last_mut() {
             Some(topic) if topic.topic_id == key.topic_id => topic.partitions.push(fetched),
             _ => request
@@ -276,7 +273,6 @@ mod tests {
             log_start_offset: 1,
             current_leader_epoch: 2,
             last_fetched_epoch: 1,
-            partial: Some(klamm_log::Partial { from: 3, to: 9, epoch: 1 }),
             partition_max_bytes: 100,
         };
         let key = |topic, partition| TopicIdPartition { topic_id: Uuid::from_u128(topic), partition };

@@ -5,8 +5,8 @@
 //! it where the logs of the other replicas end. If one of them is longer than its own, it hands the partition over to
 //! that replica; otherwise it reports that it has recovered. Apache Kafka leads at once, and the others truncate.
 //!
-//! A log that is longer only by a part of its leader's compacted records may lack keys that a shorter one has. It gets
-//! no handover then, so the result never lacks a record that Apache Kafka's would have, apart from divergent ones.
+//! A log that has fetched only part of a compacted one counts by its end too. It may lack keys that a shorter log has, but that
+//! log keeps them as a follower, whereas passing over the longer one would truncate committed records.
 //!
 //! A state machine without clock, network and disk.
 
@@ -43,8 +43,6 @@ pub struct Logs<'a> {
     pub own: LogEnd,
     /// Last fetch of each replica in this leader epoch.
     pub fetches: &'a [ReplicaFetch],
-    /// Other replicas with their [`klamm_log::Partial::from`].
-    pub partial: &'a [(NodeId, Offset)],
     /// `unclean.leader.election.enable`, with which nobody waits for replicas that are down.
     pub unclean: bool,
 }
@@ -179,13 +177,8 @@ impl Recoveries {
         let is_other = |id: &NodeId| *id != self.node_id && image.brokers.contains_key(id);
         let others = || partition.replicas.iter().copied().filter(is_other);
         let (mut leader, mut end) = (self.node_id, logs.own);
-        let partial_from = |id| logs.partial.iter().find(|log| log.0 == id).map(|log| log.1);
-        let mut incomplete = Vec::new();
         for id in others().filter(|id| recovery.can_hand_over && image.can_lead(partition, *id)) {
-            let Some(longer) = end_of(id).filter(|other| *other > end) else { continue };
-            if partial_from(id).is_some_and(|from| from < end.offset) {
-                incomplete.push(id);
-            } else {
+            if let Some(longer) = end_of(id).filter(|other| *other > end) {
                 (leader, end) = (id, longer);
             }
         }
@@ -203,8 +196,7 @@ impl Recoveries {
             (waits_for_absent && image.may_have_log(partition, *id))
                 || (waits_for_active && image.can_lead(partition, *id))
         };
-        let awaited: Vec<NodeId> =
-            passed_over.iter().copied().filter(|id| is_awaited(id) && !incomplete.contains(id)).collect();
+        let awaited: Vec<NodeId> = passed_over.iter().copied().filter(is_awaited).collect();
         if recovery.can_hand_over && !awaited.is_empty() {
             return Some(Step::Wait(awaited));
         }

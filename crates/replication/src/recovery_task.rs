@@ -98,12 +98,8 @@ impl RecoveryTask {
         for key in recoveries.partitions() {
             let Some(log) = environment.logs.get(key.topic_id, key.partition) else { continue };
             let own = LogEnd { epoch: log.latest_epoch().unwrap_or(-1), offset: log.offsets().log_end };
-            let (refused, unclean) = (log.refused_logs(), log.config().unclean_leader_election_enable);
-            let fetches: Vec<_> = refused.iter().map(|(fetch, _)| *fetch).collect();
-            let partial: Vec<_> =
-                refused.iter().filter_map(|(fetch, log)| Some((fetch.replica, log.as_ref()?.from))).collect();
-            let logs = Logs { own, fetches: &fetches, partial: &partial, unclean };
-            match recoveries.step(image, key, logs, now_ms) {
+            let (fetches, unclean) = (log.refused_fetches(), log.config().unclean_leader_election_enable);
+            match recoveries.step(image, key, Logs { own, fetches: &fetches, unclean }, now_ms) {
                 Some(Step::Wait(awaited)) => {
                     round.waiting += 1;
                     round.awaited.extend(awaited);

@@ -253,10 +253,15 @@ impl Turn<'_> {
         let (current_leader_epoch, last_fetched_epoch) = epochs.unwrap_or((-1, -1));
         let wanted = SessionPartition {
             fetch_offset: offset,
-            log_start_offset: self.log.offsets().log_start,
+            log_start_offset: self
+                .job
+                .replacement
+                .as_ref()
+                .map_or(self.log, |one| one.copy())
+                .offsets()
+                .log_start,
             current_leader_epoch,
             last_fetched_epoch,
-            partial: None,
             partition_max_bytes: environment.config.replica_fetch_max_bytes,
         };
         let fetch =

@@ -17,7 +17,6 @@ pub struct SessionPartition {
     pub current_leader_epoch: LeaderEpoch,
     pub last_fetched_epoch: LeaderEpoch,
     pub partition_max_bytes: i32,
-    pub partial: Option<klamm_log::Partial>,
 }
 
 /// Content of the next fetch request.
@@ -136,7 +135,6 @@ mod tests {
                 log_start_offset: 0,
                 current_leader_epoch: 1,
                 last_fetched_epoch: 1,
-                partial: None,
                 partition_max_bytes: 100,
             };
             session.set(key(*number), partition);

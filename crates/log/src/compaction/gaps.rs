@@ -13,56 +13,24 @@ pub(crate) struct Gaps {
     pub purged_to: Offset,
     /// Records were removed in favour of later ones below this offset.
     pub replaced_to: Offset,
-    /// While the log ends below `replaced_to`: its end when it last had a value for every key.
-    pub complete_to: Offset,
-    /// And the leader epoch of the offset before `replaced_to`.
-    pub replaced_in: LeaderEpoch,
 }
 
 impl Gaps {
     fn encode(self) -> Bytes {
-        [self.purged_to, self.replaced_to, self.complete_to, self.replaced_in.into()]
-            .map(Offset::to_be_bytes)
-            .concat()
-            .into()
+        [self.purged_to, self.replaced_to].map(Offset::to_be_bytes).concat().into()
     }
 
     pub fn decode(mut note: &[u8]) -> Option<Self> {
-        let mut next = || note.try_get_i64().ok();
-        Some(Self {
-            purged_to: next()?,
-            replaced_to: next()?,
-            complete_to: next().unwrap_or(0),
-            replaced_in: next().unwrap_or(0).try_into().ok()?,
-        })
+        Some(Self { purged_to: note.try_get_i64().ok()?, replaced_to: note.try_get_i64().ok()? })
     }
 
     pub fn cleaned(self, purged_to: Offset, replaced_to: Offset) -> Self {
-        Self {
-            purged_to: self.purged_to.max(purged_to),
-            replaced_to: self.replaced_to.max(replaced_to),
-            ..self
-        }
-    }
-
-    /// Adds the gaps of a leader whose records are appended at `end`.
-    pub fn fetched(self, leader: Self, end: Offset) -> Self {
-        let both = self.cleaned(leader.purged_to, leader.replaced_to);
-        if leader.replaced_to <= self.replaced_to {
-            return both;
-        }
-        let complete_to = if end < self.replaced_to { self.complete_to } else { end };
-        Self { complete_to, replaced_in: leader.replaced_in, ..both }
+        Self { purged_to: self.purged_to.max(purged_to), replaced_to: self.replaced_to.max(replaced_to) }
     }
 
     /// Forgets the offsets that other records may get.
     pub fn below(self, end: Offset) -> Self {
-        Self {
-            purged_to: self.purged_to.min(end),
-            replaced_to: self.replaced_to.min(end),
-            complete_to: self.complete_to.min(end),
-            ..self
-        }
+        Self { purged_to: self.purged_to.min(end), replaced_to: self.replaced_to.min(end) }
     }
 }
 
@@ -86,34 +54,10 @@ impl Compacted {
     }
 
     pub fn decode(field: &[u8]) -> Option<Self> {
-        let (gaps, epochs) = field.split_at_checked(4 * size_of::<Offset>())?;
+        let (gaps, epochs) = field.split_at_checked(2 * size_of::<Offset>())?;
         let entry = |mut entry: &[u8]| Some((entry.try_get_i32().ok()?, entry.try_get_i64().ok()?));
         let epochs = epochs.chunks(size_of::<LeaderEpoch>() + size_of::<Offset>()).map(entry);
         Some(Self { gaps: Gaps::decode(gaps)?, epochs: epochs.collect::<Option<_>>()? })
-    }
-}
-
-/// The state of a log that has fetched only some of a leader's compacted records, which it sends with its fetches.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Partial {
-    /// From here on, it lacks the keys that are written again beyond its end.
-    pub from: Offset,
-    /// The end at which it is complete again, and the leader epoch there.
-    pub to: Offset,
-    pub epoch: LeaderEpoch,
-}
-
-impl Partial {
-    pub fn encode(self) -> Bytes {
-        [&self.from.to_be_bytes()[..], &self.to.to_be_bytes(), &self.epoch.to_be_bytes()].concat().into()
-    }
-
-    pub fn decode(mut field: &[u8]) -> Option<Self> {
-        Some(Self {
-            from: field.try_get_i64().ok()?,
-            to: field.try_get_i64().ok()?,
-            epoch: field.try_get_i32().ok()?,
-        })
     }
 }
 
@@ -131,18 +75,7 @@ impl Partition {
         let gaps = Some(self.inner.lock().known_gaps()).filter(|gaps| offset < gaps.replaced_to)?;
         let (read, inner) = (offset..end().unwrap_or(Offset::MAX), self.inner.lock());
         let epochs = inner.epochs.entries().iter().filter(|(_, start)| read.contains(start));
-        let replaced_in = inner.epochs.at(gaps.replaced_to - 1).unwrap_or(-1);
-        Some(Compacted {
-            gaps: Gaps { complete_to: 0, replaced_in, ..gaps },
-            epochs: epochs.copied().collect(),
-        })
-    }
-
-    #[doc(hidden)]
-    pub fn partial(&self) -> Option<Partial> {
-        let inner = self.inner.lock();
-        let Gaps { complete_to, replaced_to: to, replaced_in: epoch, .. } = inner.gaps;
-        (inner.log_end < to).then_some(Partial { from: complete_to.max(inner.log_start), to, epoch })
+        Some(Compacted { gaps, epochs: epochs.copied().collect() })
     }
 
     /// True if the leader has removed tombstones that this log has not fetched, after it sent some of its records.
@@ -181,8 +114,7 @@ impl Partition {
     /// Forgets the records that an elected log has not fetched.
     pub(crate) fn lead_with_gaps(&self, inner: &mut Inner) {
         if inner.log_end < inner.gaps.replaced_to {
-            let effect =
-                "it lacks the keys that were written again later; other replicas may have older values";
+            let effect = "it lacks the keys that were written again later; to serve their older values, move the leadership to a replica that has them";
             klamm_base::error!(partition = self.name(), effect, "elected with part of a compacted log");
         }
         self.store_gaps(inner.gaps.below(inner.log_end), inner);
@@ -199,9 +131,6 @@ impl Partition {
                 "replica diverges in its compacted part"
             );
             self.change_stale(inner, true);
-            if inner.log_end >= inner.gaps.replaced_to || offset < inner.gaps.complete_to {
-                self.store_gaps(Gaps { complete_to: 0, ..inner.known_gaps() }, inner);
-            }
         }
     }
 }

@@ -89,6 +89,16 @@ impl Replacement {
         &self.copy
     }
 
+    /// Deletes from the log what the leader has deleted since the copy began, as DeleteRecords waits for this replica. Blocks.
+    fn follow_log_start(&self) {
+        let own = self.log.offsets();
+        let start = self.copy.offsets().log_start.min(self.common_end).min(own.high_watermark);
+        if start > own.log_start {
+            // After a failure, the records go with the rest of the log.
+            let _ = self.log.delete_before(start);
+        }
+    }
+
     /// False if the log or its leader has changed, or a write has failed.
     pub fn is_valid(&self) -> bool {
         self.is_valid_for(&self.log.inner.lock())
@@ -110,6 +120,7 @@ impl Replacement {
         // Its keys may be next to a damaged SST block.
         Survey::of(copy)?.extent_at((copy.stored_end() - 1).max(0))?;
         if copy.stored_end() < high_watermark.max(*common_end) {
+            self.follow_log_start();
             return check_room(log, log.size_bytes().saturating_sub(copy.size_bytes())).map(|()| false);
         }
         log.preserve_from(*common_end)?;

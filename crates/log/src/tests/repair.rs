@@ -159,6 +159,21 @@ async fn a_replacement_preserves_the_readable_records_that_the_leader_lacks() {
 }
 
 #[tokio::test]
+async fn records_that_the_leader_deletes_during_a_copy_leave_the_log_too() {
+    let world = World::new();
+    let log = follower(&world);
+    fetch(&log, &[0, 2, 4], SMALL).await;
+    let replacement = Replacement::begin(world.logs(), &log, 0, 4).unwrap();
+    fetch(replacement.copy(), &[0, 2, 4, 6], SMALL).await;
+    // The leader never had the log's records from 4 on.
+    for (start, expected) in [(2, 2), (6, 4)] {
+        replacement.copy().delete_before(start).unwrap();
+        assert!(!replacement.complete(world.logs(), 10).unwrap());
+        assert_eq!(log.offsets().log_start, expected);
+    }
+}
+
+#[tokio::test]
 async fn a_log_stays_as_it_is_until_its_replacement_is_complete_and_stored() {
     for end in ["crash", "dropped", "new leader", "failed write", "complete"] {
         let mut world = World::new();

@@ -448,10 +448,6 @@ async fn followers_get_the_point_of_divergence() {
     assert_eq!(ask(4, 3), Ok(Some((1, 3))), "unknown epoch");
     assert_eq!(ask(2, 7), Err(ErrorCode::OffsetOutOfRange));
     assert_eq!(ask(11, -1), Err(ErrorCode::OffsetOutOfRange));
-    for (to, epoch, diverging) in [(3, 1, None), (10, 6, None), (6, 4, Some((1, 2))), (3, 2, Some((1, 2)))] {
-        let fetch = ReplicaFetch { last_fetched_epoch: 1, ..follower_fetch(2, 2, 6) };
-        assert_eq!(partition.note_fetch(&fetch, Some(crate::Partial { from: 0, to, epoch })), Ok(diverging));
-    }
     let with = |fetch: ReplicaFetch| partition.replica_fetch(&fetch);
     assert_eq!(with(follower_fetch(2, 0, 5)), Err(ErrorCode::FencedLeaderEpoch));
     assert_eq!(with(follower_fetch(2, 0, 7)), Err(ErrorCode::UnknownLeaderEpoch));

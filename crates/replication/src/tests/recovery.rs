@@ -127,7 +127,7 @@ impl Cluster {
     }
 
     fn step_with(&self, fetches: &[ReplicaFetch]) -> Option<Step> {
-        let logs = Logs { own: self.end(self.watched), fetches, partial: &[], unclean: self.unclean };
+        let logs = Logs { own: self.end(self.watched), fetches, unclean: self.unclean };
         self.recoveries.step(&self.model.image, self.key, logs, MonotonicMs::new(self.model.now_ms))
     }
 
@@ -334,24 +334,4 @@ fn a_controller_without_handovers_leaves_the_partition_to_the_last_leader() {
     assert!(!cluster.recoveries.answered(&change, Some(ErrorCode::InvalidRequest)));
     assert_eq!(cluster.outcome().passed_over, [2]);
     assert_eq!(cluster.settle(), Some(1));
-}
-
-#[test]
-fn a_partial_compacted_log_leads_only_if_it_has_the_keys_of_the_shorter_one() {
-    let mut cluster = Cluster::new(1, 1, [5, 7, 9]);
-    [3, 2, 1].into_iter().for_each(|id| cluster.restart(id, false));
-    for (partial, leader, passed_over) in [
-        (vec![(2, 4), (3, 0)], 1, vec![2, 3]),
-        (vec![(2, 5), (3, 4)], 2, vec![3]),
-        (vec![(3, 6)], 2, vec![3]),
-        (vec![(3, 7)], 3, vec![]),
-        (vec![(2, 0)], 3, vec![]),
-    ] {
-        let logs =
-            Logs { own: cluster.end(1), fetches: &cluster.fetches(), partial: &partial, unclean: false };
-        let now_ms = MonotonicMs::new(cluster.model.now_ms);
-        let step = cluster.recoveries.step(&cluster.model.image, cluster.key, logs, now_ms);
-        let Some(Step::End(outcome)) = step else { panic!("{partial:?}: {step:?}") };
-        assert_eq!((outcome.leader, outcome.passed_over), (leader, passed_over), "{partial:?}");
-    }
 }

@@ -51,8 +51,6 @@ pub(crate) struct PartitionRequest {
     pub(crate) last_fetched_epoch: LeaderEpoch,
     /// Log start offset of a follower; -1 if unknown.
     pub(crate) log_start: Offset,
-    /// [`Partition::partial`] of a follower.
-    pub(crate) partial: Option<klamm_log::Partial>,
 }
 
 impl PartitionRequest {
@@ -646,7 +644,6 @@ mod tests {
                 bytes_max: 100,
                 current_leader_epoch: -1,
                 last_fetched_epoch: -1,
-                partial: None,
                 log_start: -1,
             },
         )

@@ -65,9 +65,9 @@ async fn a_log_is_stale_if_it_loses_the_commit_of_a_value_that_replaced_another(
     world.logs().clean_now().await;
     assert_eq!(partition.inner.lock().cleaned_to, Some(2));
     follow(&partition, 1);
-    for (end, expected) in [(3, (false, None)), (2, (true, Some(0)))] {
+    for (end, is_stale) in [(3, false), (2, true)] {
         partition.truncate_to(end).unwrap();
-        assert_eq!((partition.flaws().is_stale, partition.partial().map(|log| log.from)), expected);
+        assert_eq!(partition.flaws().is_stale, is_stale);
     }
 }
 
@@ -76,7 +76,7 @@ fn follow(partition: &Partition, leader_epoch: i32) {
 }
 
 fn purged(purged_to: Offset) -> Compacted {
-    Compacted { gaps: Gaps { purged_to, replaced_to: 7, replaced_in: 3, complete_to: 0 }, epochs: Vec::new() }
+    Compacted { gaps: Gaps { purged_to, replaced_to: 7 }, epochs: Vec::new() }
 }
 
 /// Returns a restarted replica that has fetched one record of epoch 3.
@@ -115,29 +115,6 @@ async fn a_fetched_gap_needs_the_records_that_caused_it() {
         follow(&partition, 5);
         partition.truncate_to(end).unwrap();
         assert_eq!(partition.flaws().is_stale, is_stale, "{end}");
-    }
-}
-
-#[tokio::test]
-async fn a_log_is_partial_until_it_has_fetched_the_compacted_part() {
-    let mut world = World::new();
-    assert_eq!(follower(&mut world, 1, &Compacted::default()).await.partial().map(|log| log.from), None);
-    for (offset, expected) in [(3, Some(2)), (5, Some(2)), (6, None)] {
-        assert_eq!(
-            follower(&mut world, offset, &purged(0)).await.partial().map(|log| log.from),
-            expected,
-            "{offset}"
-        );
-    }
-}
-
-#[tokio::test]
-async fn a_partial_log_needs_the_end_of_its_latest_cleaning() {
-    let (mut world, mut later) = (World::new(), purged(0));
-    (later.gaps.replaced_to, later.gaps.replaced_in) = (9, 4);
-    for (offset, leader, to, epoch) in [(1, &purged(0), 7, 3), (2, &later, 9, 4), (3, &purged(0), 9, 4)] {
-        let partial = follower(&mut world, offset, leader).await.partial().unwrap();
-        assert_eq!(crate::Partial::decode(&partial.encode()), Some(crate::Partial { from: 0, to, epoch }));
     }
 }
 

@@ -45,7 +45,7 @@ impl Run {
             if self.rules.mutant == Some(Mutant::SkipsRecovery) {
                 own.epoch = i32::MAX;
             }
-            let logs = Logs { own, fetches: &replica.refused, partial: &[], unclean: false };
+            let logs = Logs { own, fetches: &replica.refused, unclean: false };
             if let Some(Step::End(Outcome { change, .. })) =
                 broker.recoveries.step(&broker.image, key, logs, MonotonicMs::new(now_ms))
             {

@@ -387,14 +387,12 @@ fn session_request(
     for topic in request.topics {
         let key = topic_key(&topic.topic, topic.topic_id);
         requested.extend(topic.partitions.into_iter().map(|partition| {
-            let compacted = partition.unknown_tagged_fields.get(&klamm_protocol::tags::COMPACTED.into());
             let partition_request = PartitionRequest {
                 fetch_offset: partition.fetch_offset,
                 bytes_max: partition.partition_max_bytes,
                 current_leader_epoch: partition.current_leader_epoch,
                 last_fetched_epoch: partition.last_fetched_epoch,
                 log_start: partition.log_start_offset,
-                partial: compacted.and_then(|field| klamm_log::Partial::decode(field)),
             };
             (PartitionKey { topic: key.clone(), partition: partition.partition }, partition_request)
         }));

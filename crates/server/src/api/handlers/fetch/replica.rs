@@ -119,15 +119,15 @@ pub(super) fn prepare(
 fn note_follower(broker: &BrokerHandles, target: &mut Target, replica: NodeId, broker_epoch: i64) {
     let Ok(partition) = &target.partition else { return };
     let requested = &target.requested;
-    let fetch = ReplicaFetch {
+    let noted = partition.replica_fetch(&ReplicaFetch {
         replica,
         broker_epoch,
         offset: requested.fetch_offset,
         log_start: requested.log_start,
         current_leader_epoch: requested.current_leader_epoch,
         last_fetched_epoch: requested.last_fetched_epoch,
-    };
-    match partition.note_fetch(&fetch, requested.partial) {
+    });
+    match noted {
         Ok(diverging) => {
             let throttled =
                 || broker.replicas.must_throttle(partition, replica).then_some(NoRecords::Throttled);
