@@ -125,3 +125,29 @@ def test_aborted_records_of_the_registry_are_read_as_it_applies_them(kafka: Kafk
     producer.flush()
     producer.abort_transaction()
     assert len(kafka.records("_schemas")) == 2
+
+
+def produce(kafka: Kafka, line: str, *options: str) -> tuple[int, str]:
+    command = [str(binary()), "produce", "t", "-b", kafka.bootstrap_servers, *options]
+    done = subprocess.run(command, input=line, capture_output=True, text=True, timeout=60, check=False)
+    return done.returncode, done.stderr
+
+
+@pytest.mark.parametrize("subject", ["t-value", "t-B", "B"])
+def test_produce_takes_the_type_of_the_newest_record(kafka: Kafka, subject: str) -> None:
+    file = 'syntax = "proto3"; message A { int32 n = 1; } message B { int32 n = 2; }'
+    call(f"{kafka.schema_registry_url}/subjects/{subject}/versions", {"schemaType": "PROTOBUF", "schema": file})
+    registry = f"--schema-registry={kafka.schema_registry_url}"
+    named = "--reader-property=value.schema.full.name=B"
+    assert "--schema-registry" in produce(kafka, "{}", named)[1]
+    assert produce(kafka, '{"n": 7}\nnull', registry, named, "--reader-property=null.marker=null") == (0, "")
+    assert produce(kafka, '{"n": 7}', registry) == (0, "")
+    assert [record.value for record in kafka.records("t") if record.value] == [b"\0\0\0\0\x01\x02\x02\x10\x07"] * 2
+
+
+def test_produce_serializes_keys_and_values_or_refuses(kafka: Kafka) -> None:
+    options = ["--key-serializer=int16", "--value-serializer=double", "--reader-property=parse.key=true"]
+    assert produce(kafka, "-2\t1.5", *options) == (0, "")
+    assert produce(kafka, "32768\t1.5", *options)[0] == 1
+    assert "needs --reader-property parse.key=true" in produce(kafka, "1.5", *options[:2])[1]
+    assert [(record.key, record.value) for record in kafka.records("t")] == [(b"\xff\xfe", b"\x3f\xf8" + bytes(6))]

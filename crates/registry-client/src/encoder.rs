@@ -39,9 +39,15 @@ pub struct Target {
 
 impl Target {
     fn payload(&self, schema: &Schema, json: &str) -> Result<Vec<u8>, Error> {
-        schema
-            .encode(json, self.message.as_deref(), self.validates, self.notation)
-            .map_err(|error| mismatch(&error))
+        schema.encode(json, self.message.as_deref(), self.validates, self.notation).map_err(|error| {
+            match &self.message {
+                // The user may not have chosen it.
+                Some(name) if self.notation == Notation::Plain => {
+                    mismatch(&error).map(|text| format!("{text} (in type {name})"))
+                }
+                Some(_) | None => mismatch(&error),
+            }
+        })
     }
 
     /// The latest schema of the topic's subject, which has this format, in the plain notation.

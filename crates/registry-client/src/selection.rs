@@ -78,6 +78,21 @@ async fn read_tails(cluster: &Arc<Cluster>, topic: &str, records: &mut Vec<Recor
 }
 
 impl Schema {
+    /// The top-level messages of a Protobuf file.
+    fn messages(&self) -> Vec<String> {
+        if let AnySchema::Protobuf(file) = &self.parsed { file.messages() } else { Vec::new() }
+    }
+
+    /// Of the `used` types, the newest that it declares. The first message has priority: scripts that write it to a
+    /// topic with several types must not depend on who wrote last.
+    fn default_type(&self, used: &[Option<String>]) -> Option<String> {
+        let first = self.parsed.name();
+        if used.contains(&first) {
+            return first;
+        }
+        used.iter().flatten().find(|name| self.declares(name)).cloned()
+    }
+
     fn declares(&self, name: &str) -> bool {
         if self.format() == Format::Protobuf {
             self.shape(Some(name)).is_some()
@@ -88,7 +103,7 @@ impl Schema {
 }
 
 impl Client {
-    /// The type of each record that has a schema, unless that has no name.
+    /// The type of each record that has a schema, unless that has no name or may not be read.
     async fn types(
         self: &Arc<Self>,
         topic: &str,
@@ -104,13 +119,14 @@ impl Client {
                     types.push(writer.name().map(str::to_owned).or_else(|| writer.schema.parsed.name()));
                 }
                 Err(error @ Error::Unavailable(_)) => return Err(error),
+                Err(Error::Denied(_)) => types.push(None),
                 Ok(_) | Err(_) => {}
             }
         }
         Ok(types)
     }
 
-    /// The type is the wanted one, or else that of the newest record. Its subject is the first of `TOPIC-value`,
+    /// The type is the wanted one, or else one of the last records. Its subject is the first of `TOPIC-value`,
     /// `TOPIC-TYPE` and `TYPE` that declares it.
     pub async fn select(
         self: &Arc<Self>,
@@ -129,9 +145,14 @@ impl Client {
             None if own.as_ref().is_some_and(|schema| schema.format() != Format::Protobuf) => Vec::new(),
             None => Box::pin(self.types(topic, part, recent)).await?,
         };
-        let (parts, newest) =
-            (format!("{}s of topic {topic}", part_name(part)), types.first().cloned().flatten());
-        if let Some(name) = &newest {
+        let parts = format!("{}s of topic {topic}", part_name(part));
+        let messages = own.as_ref().map(Schema::messages).unwrap_or_default();
+        let chosen = match &own {
+            // A stray record must not lead away from the topic's own subject.
+            Some(schema) if wanted.name.is_none() => schema.default_type(&types),
+            Some(_) | None => types.first().cloned().flatten().filter(|name| !name.is_empty()),
+        };
+        if let Some(name) = &chosen {
             for strategy in [Strategy::TopicName, Strategy::TopicRecordName, Strategy::RecordName] {
                 let schema = match subject(topic, part, strategy, Some(name)) {
                     _ if strategy == Strategy::TopicName => own.take_if(|schema| schema.declares(name)),
@@ -151,7 +172,18 @@ impl Client {
             }
         }
         if wanted.name.is_some() || wanted.strategy.is_some() && own.is_none() {
-            return Err(Error::NotFound(match newest {
+            return Err(Error::NotFound(match chosen {
+                Some(name) if !messages.is_empty() => format!(
+                    "no readable subject for the {parts} declares {name}: give a full name, such as {}",
+                    messages.join(", ")
+                ),
+                Some(name) if own.as_ref().is_some_and(|schema| schema.parsed.name().is_none()) => format!(
+                    "the schema for the {parts} has no name, so leave out the type {name}. A value of a union names \
+                     its own branch"
+                ),
+                None if wanted.name.is_some() => {
+                    format!("the type for the {parts} is empty: give a full name")
+                }
                 Some(name) => format!(
                     "no readable subject for the {parts} declares {name}: give a full name, with its package"
                 ),
@@ -161,13 +193,11 @@ impl Client {
             }));
         }
         let Some(schema) = own else {
-            let doubt = types
-                .first()
-                .map(|_| format!("the last {parts} have a schema, but no subject was found for them"));
+            let doubt = types.first().map(|_| {
+                format!("the last {parts} have a schema, but no readable subject was found for them")
+            });
             return Ok(Selection { found: None, doubt });
         };
-        let messages =
-            if let AnySchema::Protobuf(file) = &schema.parsed { file.messages() } else { Vec::new() };
         let doubt = (messages.len() > 1).then(|| {
             format!(
                 "the {parts} can be any of the messages {}, and the default is the first",

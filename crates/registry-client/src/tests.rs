@@ -185,7 +185,10 @@ async fn a_writer_takes_the_type_of_the_newest_record_under_any_strategy() {
     let (a, b) = (&b"\0\0\0\0\x01\0"[..], &b"\0\0\0\0\x01\x02\x02"[..]);
     for (subject, name, values, expected) in [
         ("t-value", None, &[&b"text"[..], b][..], Some((Some(b), false))),
-        ("t-value", None, &[b, a], Some((Some(b), true))),
+        ("t-value", None, &[b, a], Some((Some(a), true))),
+        ("t-value", None, &[a, b], Some((Some(a), true))),
+        ("t-value", Some(""), &[b], None),
+        ("p.B", None, &[b, a], Some((Some(b), true))),
         ("t-value", None, &[b"text"], Some((Some(a), true))),
         ("t-value", Some(".p.A"), &[b], Some((Some(a), false))),
         ("t-value", Some("B"), &[b], None),
@@ -210,4 +213,39 @@ async fn a_writer_takes_the_type_of_the_newest_record_under_any_strategy() {
         let actual = selection.map(|selection| (bytes.as_deref(), selection.doubt.is_some()));
         assert_eq!(actual, expected, "{subject} {name:?} {values:?}");
     }
+}
+
+fn only_record(bytes: &[u8]) -> Recent<'static> {
+    let batch = BatchBuilder::new().record(0, Some(bytes), Some(bytes)).build();
+    let batch = BatchView::first(&batch).expect("a batch");
+    let records: Vec<_> = batch.records().expect("records").flatten().collect();
+    Box::pin(std::future::ready(records))
+}
+
+#[tokio::test]
+async fn a_stray_record_does_not_replace_the_topics_subject() {
+    let mock = Mock::start().await;
+    mock.register("B", &json!({"schemaType": "PROTOBUF", "schema": "message B {}"}));
+    mock.register("t-value", &json!({"schemaType": "PROTOBUF", "schema": "message A {}"}));
+    let client = mock.client(&[]).await;
+    let selection = client.select("t", Part::Value, &Wanted::default(), only_record(b"\0\0\0\0\x01\0")).await;
+    let (target, _) = selection.expect("a selection").found.expect("a subject");
+    let error =
+        Encoder::new(client, target, None).expect("an encoder").encode("1").await.expect_err("no message");
+    assert!(error.to_string().ends_with("(in type A)"), "{error}");
+}
+
+#[tokio::test]
+async fn a_schema_that_may_not_be_read_is_a_doubt() {
+    let server = Server::start(None, |request: &str| {
+        if request.contains("/schemas/ids/") {
+            response(403, r#"{"error_code":40301,"message":"no"}"#)
+        } else {
+            response(404, r#"{"error_code":40401,"message":"none"}"#)
+        }
+    })
+    .await;
+    let client = Mock::start().await.client(&[("schema.registry.url", server.url.as_str())]).await;
+    let selection = client.select("t", Part::Key, &Wanted::default(), only_record(SEVEN)).await;
+    assert!(matches!(selection, Ok(Selection { found: None, doubt: Some(_) })));
 }

@@ -8,6 +8,7 @@ use super::record::Record;
 use super::yaml::Node;
 
 use klamm_base::types::TimestampMs;
+use klamm_registry_client::Scalar::{Hex, Text};
 
 /// Parses a record. Relative times count from `now_ms`.
 pub(super) fn record(
@@ -21,12 +22,14 @@ pub(super) fn record(
     let mut json = String::new();
     object(node, &mut json, |name, field, json| match (name, field.integer()) {
         // An encoding says what a number means.
-        ("key" | "value", _)
-            if is_ambiguous(field)
-                && !matches!(serializers.0[usize::from(name == "value")], Serializer::AsTyped(_)) =>
-        {
-            value(field, json)
-        }
+        ("key" | "value", _) if is_ambiguous(field) => match serializers.0[usize::from(name == "value")] {
+            Serializer::AsTyped(_) => key_or_value(field, json),
+            Serializer::Scalar(Text | Hex) => {
+                json.push_str(&json_string(field.typed().unwrap_or_default()));
+                Ok(())
+            }
+            Serializer::Scalar(_) | Serializer::Schema(_) => value(field, json),
+        },
         ("key" | "value", _) => key_or_value(field, json),
         ("headers", _) => headers(field, json),
         ("partition" | "time", Some(number)) => {

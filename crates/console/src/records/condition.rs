@@ -292,7 +292,9 @@ impl Comparison {
         // Only Protobuf's spelling is equal to others: "1d" and "24h" may be codes.
         let is_in_seconds = || text.strip_suffix('s').and_then(decimal::parse).is_some();
         if let Some(wanted) = self.duration.filter(|_| !self.is_equality() || is_in_seconds()) {
-            return Some(duration_in(text)?.cmp(&wanted));
+            let order = duration_in(text).map(|found| found.cmp(&wanted));
+            // The code "12d" is before "12f".
+            return order.or_else(|| self.is_quoted.then(|| text.cmp(&self.text)));
         }
         match (time_in(text), self.time, &self.number) {
             (Some((kind, found)), Some((other, wanted)), _) if kind == other => Some(found.cmp(&wanted)),

@@ -301,7 +301,9 @@ impl Draft {
             ))
         })?;
         warnings.extend(doubt.map(|doubt| format!("Name the {} type: {doubt}.", part_name(part))));
-        let target = Target { notation, ..target };
+        // A copy becomes another message only on request.
+        let kept = message.filter(|_| wanted.name.is_none() && target.format == Format::Protobuf);
+        let target = Target { notation, message: kept.or(target.message), ..target };
         match Encoder::new(Arc::clone(client), target.clone(), None)?.encode(text).await {
             Err(error @ registry::Error::Invalid(_)) if self.is_scripted && target.format == Format::Avro => {
                 Ok(Some(with_decimals_as_bytes(client, target, text).await.ok_or(error)?))

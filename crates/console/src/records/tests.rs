@@ -469,3 +469,21 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_quoted_code_that_resembles_a_duration_is_ordered_with_text() {
+    let read = read(b"", r#"{"seat": "12f", "took": "120s"}"#);
+    check(&read, "field", r#"seat > "12d"; took > "5s""#, r#"seat < "12d""#);
+}
+
+#[tokio::test]
+async fn a_copy_becomes_another_message_only_on_request() {
+    let (mock, client) = registry("PROTOBUF", &["message A {}"]).await;
+    mock.register("u-value", &json!({"schemaType": "PROTOBUF", "schema": "message B {}"}));
+    for (name, is_written) in [("", false), ("B", true)] {
+        let original = decoded(&client, record(b"", b"\0\0\0\0\x01\0", &[])).await;
+        let fields = [("value", "{}"), ("value_encoding", "schema"), ("value_type", name)];
+        let copy = Draft { topic: "u".to_owned(), ..draft(Some(&client), Some(original), &fields) };
+        assert_eq!(copy.record(&mut Vec::new()).await.is_ok(), is_written, "{name}");
+    }
+}

@@ -72,6 +72,13 @@ pub fn expand(message: &MessageDescriptor, value: &Json, notation: Notation) -> 
             Ok(value.clone())
         };
     };
+    // An empty `Any` is shown as an ordinary message.
+    let is_default = |(name, value): (&str, &Json)| {
+        matches!(name, "type_url" | "typeUrl" | "value") && value.as_str() == Some("")
+    };
+    if message.full_name() == ANY && object.iter().all(is_default) {
+        return opaque::placeholder(message.parent_pool(), "", "");
+    }
     let url = object.get("@type").and_then(Json::as_str).filter(|_| message.full_name() == ANY);
     if let (Some(url), Some(Json::String(bytes))) = (url, object.get(opaque::BYTES))
         && object.iter().count() == 2

@@ -127,6 +127,17 @@ fn an_unknown_any_hides_only_itself() {
 }
 
 #[test]
+fn an_empty_any_can_be_written_back() {
+    let schema = schema("message M { google.protobuf.Any a = 1; }");
+    let empty = first(&delimited(1, b""));
+    let shown = schema.decode(&empty).unwrap();
+    for json in [shown.as_str(), r#"{"a":{}}"#, r#"{"a":{"type_url":"","value":""}}"#] {
+        assert_eq!(schema.encode(json).expect(json), empty);
+    }
+    schema.encode(r#"{"a":{"value":"CA=="}}"#).expect_err("no type");
+}
+
+#[test]
 fn a_bare_cr_ends_a_comment_unless_lines_end_with_lf() {
     assert_eq!(schema("// a\rmessage A {}\r// b\rmessage B {}\n").messages(), ["p.A", "p.B"]);
     assert_eq!(schema("// a\rmessage A {}\nmessage B {}").messages(), ["p.B"]);

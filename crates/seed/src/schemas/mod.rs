@@ -134,7 +134,7 @@ impl<'a> SchemaPlan<'a> {
             is_continued: topic.is_some_and(|plan| plan.is_complete),
             subjects: &contents.subjects,
             has_writes: false,
-            registry: State::default().into_client(),
+            registry: State::default().into_client(&[]),
             now_ms,
         };
         let encodes = contents.topics.iter().any(|topic| topic.encodings.contains(&Some(Encoding::Schema)));
@@ -152,7 +152,9 @@ impl<'a> SchemaPlan<'a> {
         if plan.has_writes {
             log.check_writable(cluster).await.map_err(failed)?;
         }
-        plan.registry = log.state.into_client();
+        if encodes {
+            plan.registry = log.state.into_client(plan.subjects);
+        }
         Ok(plan)
     }
 
@@ -165,7 +167,7 @@ impl<'a> SchemaPlan<'a> {
         if plans.iter().all(|plan| plan.serializers.ids() == [None; 2]) {
             return Ok(());
         }
-        let registry = Log::read(cluster).await?.state.into_client();
+        let registry = Log::read(cluster).await?.state.into_client(self.subjects);
         for TopicPlan { seed, serializers, .. } in plans {
             if Serializers::new(seed, self.subjects, &registry).await?.ids() != serializers.ids() {
                 return Err(Failure::Failed("another client registered a schema during the seed".to_owned()));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use super::Subject;
@@ -46,10 +46,19 @@ pub fn is_marker(key: Option<&[u8]>) -> bool {
     State::default().registry.apply(key, None, 0, 0) == Ok(Applied::Marker)
 }
 
-impl InProcess for State {
+/// A registry whose subjects end with the last version that the file has for them.
+struct Pinned {
+    state: State,
+    /// The path of that version, by the decoded path of the latest.
+    paths: BTreeMap<String, String>,
+}
+
+impl InProcess for Pinned {
     fn respond(&self, path: &str, query: &str, body: Option<Vec<u8>>) -> BoxFuture<'_, (u16, Vec<u8>)> {
         let method = if body.is_some() { "POST" } else { "GET" };
-        let (response, _) = self.answer(&Request {
+        let path =
+            self.paths.get(&*percent_decode_str(path).decode_utf8_lossy()).map_or(path, String::as_str);
+        let (response, _) = self.state.answer(&Request {
             method,
             path,
             query,
@@ -61,9 +70,19 @@ impl InProcess for State {
 }
 
 impl State {
-    /// A client whose requests change nothing.
-    pub(super) fn into_client(self) -> Arc<Client> {
-        Arc::new(Client::in_process(Arc::new(self)))
+    /// A client whose requests change nothing. It ignores versions after those of `subjects`, which the file's records
+    /// may not match.
+    pub(super) fn into_client(self, subjects: &[Subject<'_>]) -> Arc<Client> {
+        let pin = |Subject { name, versions, .. }: &Subject<'_>| {
+            let segment = utf8_percent_encode(name, NON_ALPHANUMERIC).to_string();
+            let last = self.find_all(name, &segment, versions).ok()?.0.pop()??;
+            let path = format!("/subjects/{segment}/versions/{}", last["version"]);
+            // It may be soft-deleted.
+            self.decide("GET", &path, "").ok()?;
+            Some((format!("/subjects/{name}/versions/latest"), path))
+        };
+        let paths = subjects.iter().filter_map(pin).collect();
+        Arc::new(Client::in_process(Arc::new(Pinned { state: self, paths })))
     }
 
     fn answer(&self, request: &Request<'_>) -> (Response, Vec<Record>) {

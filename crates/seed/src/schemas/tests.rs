@@ -188,8 +188,12 @@ async fn first_value(settings: &str, value: &str) -> Result<(Vec<u8>, bool), Str
     );
     let tree = Tree::parse("seed.yaml", &text)?;
     let contents = document::contents(&tree, Path::new("."))?;
-    let serializers =
-        Serializers::new(&contents.topics[0], &contents.subjects, &seeded(&text).into_client()).await;
+    let serializers = Serializers::new(
+        &contents.topics[0],
+        &contents.subjects,
+        &seeded(&text).into_client(&contents.subjects),
+    )
+    .await;
     let serializers = serializers.map_err(|failure| failure.to_string())?;
     let source = contents.topics[0].source.as_ref().expect("records");
     let first = source.records(0, &serializers).expect("a list").next().expect("a record");
@@ -207,6 +211,9 @@ async fn records_are_encoded_with_their_schema_or_get_a_warning() {
         ("", "{}", b"{}", true),
         ("", "{ base64: AAAAAAEA }", b"\0\0\0\0\x01\0", false),
         ("value_encoding: text", "{}", b"{}", false),
+        ("value_encoding: text", ".5", b".5", false),
+        ("value_encoding: text", "True", b"True", false),
+        ("value_encoding: hex", "0010", b"\0\x10", false),
         ("value_encoding: int16", "7", b"\0\x07", false),
     ] {
         assert_eq!(first_value(settings, value).await, Ok((bytes.to_vec(), warns)), "{settings} {value}");
@@ -220,4 +227,16 @@ async fn records_are_encoded_with_their_schema_or_get_a_warning() {
         let error = first_value(settings, "{ n: 1 }").await.expect_err(settings);
         assert!(error.contains(words), "{error}");
     }
+}
+
+#[tokio::test]
+async fn records_keep_the_files_version_of_their_schema() {
+    let text = format!("{ORDERS}topics: {{ orders: {{ value_encoding: schema }} }}");
+    let mut state = seeded(&text);
+    call(&mut state, "POST /subjects/orders-value/versions", r#"{"schema":"\"int\""}"#);
+    let tree = Tree::parse("seed.yaml", &text).expect("YAML");
+    let contents = document::contents(&tree, Path::new(".")).expect("a seed");
+    let registry = state.into_client(&contents.subjects);
+    let serializers = Serializers::new(&contents.topics[0], &contents.subjects, &registry).await;
+    assert_eq!(serializers.expect("serializers").ids(), [None, Some(klamm_registry::SchemaId::Id(2))]);
 }

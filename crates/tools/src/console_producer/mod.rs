@@ -171,7 +171,11 @@ impl Options {
         let wanted = if self.registry.is_some() { take_wanted(&mut of_reader)? } else { Default::default() };
         let is_schema = |key: &String| key.starts_with("value.schema") || key.starts_with("key.schema");
         if self.is_strict && self.line_reader.is_none() && of_reader.keys().any(is_schema) {
-            return Err(Failure::Usage("a schema needs --line-reader, such as AvroMessageReader".to_owned()));
+            return Err(Failure::Usage(
+                "a schema needs --line-reader, such as AvroMessageReader. To name a registered type, use \
+                 --schema-registry URL with value.schema.full.name or key.schema.full.name"
+                    .to_owned(),
+            ));
         }
         let mut reader =
             Reader::new(self.line_reader.as_deref().unwrap_or(reader), of_reader, &self.topic).await?;
