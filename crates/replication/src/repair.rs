@@ -251,15 +251,13 @@ impl Turn<'_> {
         let own = environment.requester(environment.own_epoch().ok_or("this broker is not registered")?);
         let requester = if epochs.is_some() { own } else { Requester { node_id: ANY_REPLICA_READER, ..own } };
         let (current_leader_epoch, last_fetched_epoch) = epochs.unwrap_or((-1, -1));
+        // DeleteRecords waits for this start. An empty copy must not pass for a log that is in sync.
+        let copied_from = self.job.replacement.as_ref().map(|one| one.copy().offsets().log_start);
         let wanted = SessionPartition {
             fetch_offset: offset,
-            log_start_offset: self
-                .job
-                .replacement
-                .as_ref()
-                .map_or(self.log, |one| one.copy())
-                .offsets()
-                .log_start,
+            log_start_offset: copied_from
+                .filter(|start| *start < offset)
+                .unwrap_or_else(|| self.log.offsets().log_start),
             current_leader_epoch,
             last_fetched_epoch,
             partition_max_bytes: environment.config.replica_fetch_max_bytes,
