@@ -49,9 +49,7 @@ pub const SCALARS: &[(&str, i32, Scalar)] = &[
     }),
     // Checks a text that is compared with a time.
     ("klamm_time", 3, |call| {
-        if !call.get_raw(0).as_str().is_ok_and(is_bound) {
-            read(call.get_raw(0), temporal(call)?.kind)?;
-        }
+        read(call.get_raw(0), temporal(call)?.kind)?;
         call.get(0)
     }),
     ("klamm_only_time", 3, |call| {

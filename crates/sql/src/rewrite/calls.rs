@@ -340,8 +340,8 @@ fn result<'a>(gives: Gives, mut call: Term<'a>, converted: &[Term<'a>], written:
         .filter_map(|term| term.time().kind.time())
         .find(|time| *time != DURATION)
         .unwrap_or(TIMESTAMP);
-    call.traits.is_collated =
-        gives == Gives::Is(Type::Text) && written.iter().any(|term| term.traits.is_collated);
+    call.traits.collation =
+        written.iter().find_map(|term| term.traits.collation).filter(|_| gives == Gives::Is(Type::Text));
     call.kind = match gives {
         Gives::Is(Type::Text) if call.sql.starts_with("substr") && converted[0].kind == Type::Blob => {
             Type::Blob

@@ -74,11 +74,7 @@ pub fn cast<'a>(term: &Term<'a>, target: Option<&ast::Type<'_>>) -> Result<Term<
         _ if has("int") => native(number()?, "INTEGER", value.unit().map_or(Type::Integer, Type::Epoch)),
         _ if has("blob") => native(term.text().bytes(), "BLOB", Type::Blob),
         _ if has("real floa doub") => native(number()?, "REAL", Type::Real),
-        _ if has("num") => native(
-            number()?,
-            "NUMERIC",
-            if value.number(false).kind == Type::Real { Type::Real } else { Type::Number },
-        ),
+        _ if has("num") => native(number()?, "NUMERIC", Type::Real),
         _ => {
             return refuse(format!(
                 "cannot cast {} to '{name}': use integer, real, decimal, text, blob, boolean, date, time, timestamp or interval",

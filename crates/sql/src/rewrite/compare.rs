@@ -1,5 +1,6 @@
 //! Converts the operands of a comparison to one type. In SQLite, every number is less than every text.
 
+use super::signatures::Takes;
 use super::{Result, Rewriter, Term, Type, listed, refuse};
 use crate::columns::is_json;
 use crate::functions::is_word;
@@ -88,6 +89,17 @@ impl<'a> Rewriter<'a> {
     fn operands(&mut self, left: &Term<'a>, right: &Term<'a>, is_order: bool) -> Result<Operands<'a>> {
         self.question_envelopes(left, right);
         for (one, other) in [(left, right), (right, left)] {
+            if !is_order && are_never_equal(one, other) {
+                let warning = format!(
+                    "no {} that was read can be equal to {}",
+                    one.scalar().kind.name(),
+                    described(other)
+                );
+                self.warn(one.document.source(), &warning);
+            }
+            // One later record can make a text of it.
+            self.done.needs_all |=
+                is_order && one.kind == Type::Numeral && one.traits.is_inferred && !other.kind.is_number();
             if is_order && other.kind == Type::Text {
                 self.question_order(one);
             }
@@ -100,7 +112,7 @@ impl<'a> Rewriter<'a> {
                 && !constants.is_empty()
                 && !constants.contains(text)
                 && one.origin.is_some()
-                && !one.traits.is_collated
+                && one.traits.collation.is_none()
             {
                 self.warn(
                     Some(part.source),
@@ -126,6 +138,16 @@ impl<'a> Rewriter<'a> {
                 );
             }
         }
+    }
+}
+
+/// Such as an enum and its number, or an array and one of its items.
+fn are_never_equal(one: &Term<'_>, other: &Term<'_>) -> bool {
+    let word = other.quoted().filter(|text| !text.is_empty() && !is_json(text) && !other.may_be_number());
+    match one.scalar().kind {
+        Type::Text => other.kind.is_number() && !other.traits.is_mixed && Takes::Prose.accepts(one),
+        Type::Integer | Type::Real | Type::Json => word.is_some() && !one.scalar().traits.is_mixed,
+        _ => false,
     }
 }
 
@@ -158,11 +180,8 @@ fn convert<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
     }
     let unchanged = || plain(one.clone(), other.clone());
     let collated = |name| {
-        if one.traits.is_collated || other.traits.is_collated {
-            unchanged()
-        } else {
-            plain(one.collated(name), other.collated(name))
-        }
+        let name = one.traits.collation.or(other.traits.collation).unwrap_or(name);
+        plain(one.with_collation(name), other.with_collation(name))
     };
     let is_numeral =
         other.kind == Type::Numeral || other.quoted().is_some_and(|text| parse_number(text).is_some());
@@ -181,6 +200,7 @@ fn convert<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
         Type::Blob => plain(one.clone(), other.bytes()),
         Type::Json => json(one, other, is_order),
         Type::Time(time) => times(one, time, other, is_order),
+        Type::Epoch(_) if one.traits.is_mixed => convert(&one.number(false), other, is_order),
         Type::Epoch(unit) if other.unit().is_some_and(|own| own.tick() != unit.tick()) => {
             times(&one.time(), unit, other, is_order)
         }
@@ -201,8 +221,11 @@ fn convert<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
         Type::Any => plain(one.map("klamm_plain(", ")"), other.map("klamm_plain(", ")")),
         Type::Numeral if other.kind == Type::Text && one.document.has_codes() => unchanged(),
         Type::Numeral if is_order && is_numeral && (is_mixed(one) || is_mixed(other)) => mixed(one, other),
-        Type::Numeral if is_order && (is_numeral || other.literal.is_none()) => collated("numeral"),
-        Type::Text if is_order && (one.traits.is_loose || other.traits.is_loose) => collated("time"),
+        Type::Numeral if is_order && (is_numeral || other.literal.is_none()) => collated("klamm_numeral"),
+        Type::Text if is_order && (one.traits.is_loose || other.traits.is_loose) => collated("klamm_time"),
+        Type::Numeral | Type::Text if one.inherits_collation() || other.inherits_collation() => {
+            collated("binary")
+        }
         Type::Numeral | Type::Text => unchanged(),
     }
 }
@@ -232,7 +255,7 @@ fn json<'a>(json: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Operand
 }
 
 /// 2026-01-31 without quotes is 1994.
-fn is_unquoted_date(term: &Term<'_>) -> bool {
+pub fn is_unquoted_date(term: &Term<'_>) -> bool {
     term.kind == Type::Integer && Kind::Date.parse(&term.sql.replace([' ', '(', ')'], "")).is_some()
 }
 

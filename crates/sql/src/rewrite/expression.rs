@@ -3,6 +3,7 @@
 use sqlite3_parser::ast::{Expr, LikeOperator, Literal, Operator, UnaryOperator};
 
 use super::casts::cast;
+use super::compare::is_unquoted_date;
 use super::names::{is_boolean, reference};
 use super::select::{Purpose, Query};
 use super::term::{CLOCK, TIMESTAMP};
@@ -37,12 +38,14 @@ fn truth<'a>(sql: &str, not: bool) -> Term<'a> {
 }
 
 pub fn collate<'a>(term: &Term<'a>, name: &str) -> Result<Term<'a>> {
-    let mut term = match &*folded(name) {
-        "nocase" => term.map("(", " COLLATE klamm_nocase)"),
-        name @ ("binary" | "rtrim") => term.map("(", &format!(" COLLATE {name})")),
+    let collation = match &*folded(name) {
+        "nocase" => "klamm_nocase",
+        "binary" => "binary",
+        "rtrim" => "rtrim",
         _ => return refuse(format!("no such collation: {name}. Use binary, nocase or rtrim")),
     };
-    term.traits.is_collated = true;
+    let mut term = term.with_collation(collation);
+    term.traits.collation = Some(collation);
     Ok(term)
 }
 
@@ -168,9 +171,12 @@ impl<'a> Rewriter<'a> {
         let (value, start, end) = (self.row_value(value)?, self.row_value(start)?, self.row_value(end)?);
         // The value may be random, and is then needed only once.
         if let ([value], [start], [end]) = (&value[..], &start[..], &end[..])
-            && [value, start, end]
-                .iter()
-                .all(|term| matches!(term.kind, Type::Integer | Type::Real) && !term.traits.is_mixed)
+            && [value, start, end].iter().all(|term| {
+                matches!(term.kind, Type::Integer | Type::Real)
+                    && !term.traits.is_mixed
+                    && term.unit().is_none()
+                    && !is_unquoted_date(term)
+            })
         {
             return Ok(format!("{} BETWEEN {} AND {}", value.sql, start.sql, end.sql));
         }

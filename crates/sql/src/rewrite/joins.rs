@@ -59,7 +59,7 @@ impl<'a> Rewriter<'a> {
                     (Some(_), _)
                         if !written.sql.starts_with(&prefix)
                             || can_fail(term)
-                            || term.traits.is_collated
+                            || term.traits.collation.is_some()
                             || term.sql.starts_with(&prefix) && term.origin.is_some() =>
                     {
                         origin = term.origin.clone()

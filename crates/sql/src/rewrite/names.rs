@@ -220,7 +220,7 @@ impl<'a> Rewriter<'a> {
         }
     }
 
-    /// An operand of a comparison. In a subquery, `value->>'id' = id` means an outer `id`, and not the same field twice.
+    /// An operand of a comparison. In a subquery, `value->>'id' = id` and `id = outer.id` do not mean one column twice.
     pub(super) fn operand(&mut self, expression: &'a Expr<'a>, other: &Expr<'_>) -> Result<Term<'a>> {
         if let Some((None, name)) = reference(expression).filter(|(_, name)| is_path_to(other, name))
             && self.scope().columns(None, &name)?.first().is_some_and(|own| own.rank == Rank::Field)
@@ -232,6 +232,13 @@ impl<'a> Rewriter<'a> {
                     return Ok(self.bind(outer).term);
                 }
             }
+        }
+        if let (Some((None, name)), Some((Some(_), same))) = (reference(expression), reference(other))
+            && name.eq_ignore_ascii_case(&same)
+            && let Some(absent) =
+                self.scope().columns(None, &name)?.into_iter().next().filter(|own| own.rank == Rank::Absent)
+        {
+            return Ok(self.bind(absent).term);
         }
         self.term(expression)
     }
@@ -248,7 +255,7 @@ impl<'a> Rewriter<'a> {
 
     fn resolve(&mut self, table: Option<&String>, name: &str) -> Result<Column<'a>> {
         // A field that is used only if nothing else has the name. In the survey, any may turn out to be absent.
-        let mut fallback = None;
+        let mut fallback = None::<Column<'a>>;
         for level in (0..self.scopes.len()).rev() {
             let scope = &self.scopes[level];
             let columns = scope.columns(table, name)?;
@@ -278,6 +285,16 @@ impl<'a> Rewriter<'a> {
             if others.iter().any(|other| other.rank == rank) && (fallback.is_none() || self.topics.is_some())
             {
                 return refuse(format!("ambiguous column name: {name}. Put its table in front of it"));
+            }
+            if let Some(absent) = fallback.clone().filter(|_| self.topics.is_some()) {
+                // Only a condition is likely to refer to an outer query.
+                if !self.scope().is_joining {
+                    break;
+                }
+                let warning = format!(
+                    "{name} means the outer column, as no record that was read has that field: put its table in front of it"
+                );
+                self.warn(absent.stored.first().map(|(source, _)| *source), &warning);
             }
             if table.is_none() {
                 self.question(column, others, alias.as_ref(), level)?;

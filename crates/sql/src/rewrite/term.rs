@@ -100,8 +100,10 @@ pub struct Traits {
     pub has_ticks: bool,
     /// A real that counts these ticks since 1970.
     pub unit: Option<Temporal>,
-    /// The statement gives it a collation.
-    pub is_collated: bool,
+    /// A numeric text with a number as its default, whose spellings stay different.
+    pub has_numerals: bool,
+    /// The one that the statement gives it.
+    pub collation: Option<&'static str>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -293,12 +295,18 @@ impl Term<'_> {
             || self.quoted().is_some_and(|text| time::parse(text, kind).is_some())
     }
 
-    pub fn collated(&self, collation: &str) -> Self {
-        if self.traits.is_collated {
-            self.clone()
-        } else {
-            self.map("(", &format!(" COLLATE klamm_{collation})"))
-        }
+    pub fn with_collation(&self, name: &str) -> Self {
+        self.map("(", &format!(" COLLATE {name})"))
+    }
+
+    /// The statement's own collation comes first.
+    pub fn collated(&self, name: &str) -> Self {
+        self.with_collation(self.traits.collation.unwrap_or(&format!("klamm_{name}")))
+    }
+
+    /// SQLite gives an expression the collation of any part of it, even of a condition.
+    pub fn inherits_collation(&self) -> bool {
+        self.literal.is_none() && self.sql.contains(" COLLATE ")
     }
 
     /// Equal values of its type are equal for SQLite, in groups and sets.
@@ -306,7 +314,12 @@ impl Term<'_> {
         match self.kind {
             Type::Time(time) if !time.kind.is_instant() => self.collated("length"),
             Type::Time(time) if time.kind != Kind::Date => self.collated("time"),
-            Type::Integer | Type::Real | Type::Any if self.traits.is_mixed => self.map("klamm_plain(", ")"),
+            Type::Text | Type::Numeral if self.inherits_collation() => {
+                self.with_collation(self.traits.collation.unwrap_or("binary"))
+            }
+            Type::Integer | Type::Real | Type::Any if self.traits.is_mixed && !self.traits.has_numerals => {
+                self.map("klamm_plain(", ")")
+            }
             _ => self.clone(),
         }
     }
@@ -318,7 +331,7 @@ impl Term<'_> {
             Type::Numeral | Type::Any => value.identity().collated("numeral"),
             Type::Time(Temporal::DATE) => value.collated("time"),
             Type::Text if value.traits.is_loose => value.collated("time"),
-            Type::Text | Type::Null => self.clone(),
+            Type::Text | Type::Null => self.identity(),
             _ => value.identity(),
         }
     }

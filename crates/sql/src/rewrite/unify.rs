@@ -28,7 +28,8 @@ pub fn unify<'a>(terms: &mut [Term<'a>], are_compared: bool) -> Result<Term<'a>>
         is_inferred: any(|traits| traits.is_inferred),
         is_mixed: any(|traits| traits.is_mixed),
         is_loose: any(|traits| traits.is_loose),
-        is_collated: any(|traits| traits.is_collated),
+        collation: terms.iter().find_map(|term| term.traits.collation),
+        has_numerals: false,
         has_ticks: false,
         unit: terms
             .iter()
@@ -48,7 +49,7 @@ pub fn unify<'a>(terms: &mut [Term<'a>], are_compared: bool) -> Result<Term<'a>>
             "an interval of months or years has no common type with other values: add each to its date",
         );
     } else {
-        others(&mut terms, traits)
+        others(&mut terms, traits, are_compared)
     };
     Ok(Term { kind, traits, document, ..Term::default() })
 }
@@ -129,7 +130,7 @@ fn times(
 }
 
 /// For terms of different types, none of which is a time.
-fn others(terms: &mut Terms<'_, '_>, mut traits: Traits) -> (Type, Traits) {
+fn others(terms: &mut Terms<'_, '_>, mut traits: Traits, are_compared: bool) -> (Type, Traits) {
     each(terms, |term| term.clone().stored());
     let has = |terms: &Terms<'_, '_>, kind| terms.iter().any(|term| term.kind == kind);
     if terms.iter().all(|term| term.kind.is_number() || term.kind == Type::Numeral) {
@@ -142,6 +143,8 @@ fn others(terms: &mut Terms<'_, '_>, mut traits: Traits) -> (Type, Traits) {
         }
         each(terms, Term::native);
         traits.is_mixed |= has(terms, Type::Numeral);
+        traits.has_numerals =
+            !are_compared && terms.iter().all(|term| term.kind == Type::Numeral || term.literal.is_some());
         return (widest(terms.iter().map(|term| term.number(false).kind)), traits);
     }
     each(terms, Term::native);

@@ -50,6 +50,9 @@ async fn a_field_is_a_column_in_every_query() {
         select n from (select id from t) as x (n) limit 1 => 100
         select lag(id) over (order by id) id from t order by -id => 101 100 NULL
         select date(at) as day from t group by day limit 1 => 2026-03-01; warning: day means the field
+        select count(*) from t where status in (select status from u where offset = 0) => 0; warning: status is NULL
+        select count(*) from t where exists (select 1 from u where offset = 0 and status = t.status) => 0; warning: status is NULL
+        select count(*) from t where exists (select 1 from u where offset = 0 and status = 'PAID') => 2; warning: the outer column
         select qty from t, u => error: ambiguous column name: qty
         select totl from t => error: The fields of t are
         select items.price from t => error: items->>'price'
@@ -127,6 +130,13 @@ async fn sqlite_does_not_guess() {
         select 1 from t where at > '2026-31-01' => error: write it as
         select 1 from t where ms > 2026-06-01 => error: needs quotes
         select '89014103211118510721' = 89014103211118510720 => 0
+        select count(*) from t where status = 1 => 0; warning: no text that was read
+        select count(*) from t where items = 'a' => 0; warning: no json that was read
+        select count(*) from t where ms > strftime('%s', '2027-01-01') => 1; warning: another unit
+        select 1 from t where ms between 2026-01-01 and 2026-12-31 => error: needs quotes
+        select 1 from t where strftime('%Y-%m', day) >= due => error: '2026-01' is not a time
+        select id from t where iif(day > '2026-02-01', status) = 'paid' collate nocase => 101
+        select cast(qty as numeric) / 2 from u => 3.5
         select now() => error: current_timestamp",
     )
     .await;

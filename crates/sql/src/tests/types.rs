@@ -435,7 +435,7 @@ async fn a_topic_with_envelopes_and_plain_objects_has_the_fields_of_both() {
         ("select sum(value->>'n') from t", "3", 0),
         ("select count(*) from t a join t b on a.value_text = b.value_text", "2", 0),
         ("select count(*) from (select value_text from t intersect select '{}')", "0", 1),
-        ("select 1 from t where value_text = 1 or true", "1", 1),
+        ("select 1 from t where value_text = 1 or true", "1", 2),
     ] {
         let table = run(sql, values(&[wrapped, br#"{"n":2}"#])).await;
         assert_eq!((&*rows(&table)[0], table.inputs[0].warnings().len()), (expected, warnings), "{sql}");
