@@ -21,6 +21,8 @@ var acceptedForOlderReleases = []rule{
 	{row: olderKeys, before: "4.0", field: describedConfigs, klamm: absent,
 		when: within("message.downconversion.enable", "message.format.version", "message.timestamp.difference.max.ms")},
 	{row: olderKeys, before: "4.0", field: describedConfigs + ".ConfigSynonyms.Value", when: within("log.message.timestamp.after.max.ms'")},
+	{row: "a repeated item in a list", before: "4.0", field: describedConfigs + ".Value", kafka: `"delete,compact,compact"`, klamm: `"delete,compact"`},
+	{row: "a repeated item in a list", before: "4.0", field: describedConfigs + ".ConfigSynonyms.Value", kafka: `"delete,compact,compact"`, klamm: `"delete,compact"`},
 	{row: "the oldest versions", before: "4.0", field: "ApiVersions.ApiKeys.MinVersion", kafka: "0", when: within("1", "27")},
 	{row: "Fetch before version 10 from a topic with `compression.type=zstd`", before: "4.0", field: `Fetch.*Partitions.ErrorCode`,
 		kafka: "UNSUPPORTED_COMPRESSION_TYPE", diverges: true, when: requestHas(`^Fetch v\d `)},
