@@ -57,6 +57,10 @@ var accepted = []rule{
 		limit := int(m.exchange.request.(*kmsg.FetchRequest).MaxBytes)
 		return m.exchange.hasPartialBatch && limit < 1<<20 && m.klammExchange.fetchedBytes <= limit
 	}},
+	{row: "a partition whose next batch exceeds the rest of `fetch.max.bytes`", field: "Fetch.Topics.Partitions.Batches", klamm: absent, when: func(m *mismatch) bool {
+		limit := m.exchange.request.(*kmsg.FetchRequest).MaxBytes
+		return limit < 1<<20 && m.exchange.passedOverAt > 0 && m.exchange.passedOverAt == m.klammExchange.fetchedBytes
+	}},
 	{row: "the size of a partition", field: `DescribeLogDirs.*Size`, when: func(m *mismatch) bool {
 		return m.world.log.isRecompressed || m.logStart() > 0 && number(m.klamm) < number(m.kafka)
 	}},

@@ -63,6 +63,9 @@ func (e *exchange) measure(response *kmsg.FetchResponse) {
 	wholeBytes := 0
 	for _, topic := range response.Topics {
 		for _, p := range topic.Partitions {
+			if e.passedOverAt == 0 && len(p.RecordBatches) == 0 && e.asksBelow(topic, p.Partition, p.HighWatermark) {
+				e.passedOverAt = e.fetchedBytes
+			}
 			e.fetchedBytes += len(p.RecordBatches)
 			for _, b := range decodeBatches(p.RecordBatches) {
 				wholeBytes += offsetAndLength + int(b.Length)
@@ -70,6 +73,18 @@ func (e *exchange) measure(response *kmsg.FetchResponse) {
 		}
 	}
 	e.hasPartialBatch = wholeBytes < e.fetchedBytes
+}
+
+func (e *exchange) asksBelow(topic kmsg.FetchResponseTopic, index int32, end int64) bool {
+	for _, asked := range e.request.(*kmsg.FetchRequest).Topics {
+		isSame := topic.Topic != "" && asked.Topic == topic.Topic || topic.Topic == "" && asked.TopicID == topic.TopicID
+		for _, p := range asked.Partitions {
+			if isSame && p.Partition == index && p.FetchOffset < end {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (w *world) fetchInSession() {

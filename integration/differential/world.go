@@ -34,6 +34,8 @@ type exchange struct {
 	// The records of a Fetch response.
 	fetchedBytes    int
 	hasPartialBatch bool
+	// The bytes before the first partition after others that has records to read, but none in the response.
+	passedOverAt int
 }
 
 func (e *exchange) key() kmsg.Key   { return kmsg.Key(e.request.Key()) }
