@@ -6,6 +6,7 @@
 //! a temporary `database`, and runs a second `rewrite`, which has the types. Virtual tables would avoid the copy, but need
 //! unsafe code.
 
+mod children;
 mod columns;
 mod command;
 mod contents;

@@ -2,12 +2,11 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
-use serde::de::{MapAccess, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer as _, Serialize};
-use serde_json::value::RawValue;
+use serde::{Deserialize, Serialize};
 
+use crate::children::for_each_child;
+use crate::columns::is_json;
 use crate::functions::number::{is_numeral, parse_number};
 use crate::functions::time::{ZERO_DATE, instant, is_duration};
 
@@ -87,29 +86,18 @@ impl Wanted {
     }
 }
 
-/// Passes on the members of an object with their quoted names, or the items of an array.
-struct Children<F>(F);
-
-impl<'j, F: FnMut(Option<&'j str>, &'j str)> Visitor<'j> for Children<F> {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object or an array")
-    }
-
-    fn visit_map<A: MapAccess<'j>>(mut self, mut map: A) -> Result<(), A::Error> {
-        while let Some((name, value)) = map.next_entry::<&RawValue, &RawValue>()? {
-            self.0(Some(name.get()), value.get());
+/// The same for all names that are [`comparable`], with or without quotes; `None` for one with an escape.
+fn digest(mut name: &[u8]) -> Option<usize> {
+    let mut sum = 0;
+    while let [first, rest @ ..] = name {
+        match first {
+            b'\\' => return None,
+            b'_' | b'"' => {}
+            _ => sum = (sum * 31 + usize::from(first.to_ascii_lowercase())) % 256,
         }
-        Ok(())
+        name = rest;
     }
-
-    fn visit_seq<A: SeqAccess<'j>>(mut self, mut items: A) -> Result<(), A::Error> {
-        while let Some(item) = items.next_element::<&RawValue>()? {
-            self.0(None, item.get());
-        }
-        Ok(())
-    }
+    Some(sum)
 }
 
 fn content(quoted: &str) -> Cow<'_, str> {
@@ -119,12 +107,29 @@ fn content(quoted: &str) -> Cow<'_, str> {
 
 pub(crate) struct Observer<'w> {
     wanted: &'w Wanted,
+    has_paths: bool,
+    /// The [`digest`] of each wanted name, which rules out most others without a lookup.
+    digests: [bool; 256],
     paths_left: usize,
+    /// Other names only serve messages, so they are not looked up for ever.
+    lookups_left: usize,
 }
 
 impl<'w> Observer<'w> {
     pub fn new(wanted: &'w Wanted) -> Self {
-        Self { wanted, paths_left: PATHS_MAX }
+        let mut digests = [wanted.is_all; 256];
+        wanted
+            .names
+            .iter()
+            .filter_map(|name| digest(name.as_bytes()))
+            .for_each(|index| digests[index] = true);
+        Self {
+            wanted,
+            has_paths: *wanted != Wanted::default(),
+            digests,
+            paths_left: PATHS_MAX,
+            lookups_left: PATHS_MAX,
+        }
     }
 
     /// Notes valid JSON.
@@ -147,12 +152,20 @@ impl<'w> Observer<'w> {
     pub fn text(&mut self, seen: &mut Seen, text: &str, depth: usize) {
         let kinds = match text.trim_ascii_start().as_bytes() {
             [] => BLANK,
+            // Only these letters begin a boolean, infinity or a duration.
+            [first @ (b'a'..=b'z' | b'A'..=b'Z'), ..]
+                if !matches!(first, b't' | b'f' | b'i' | b'I' | b'P') =>
+            {
+                TEXT
+            }
             _ if text.starts_with(ZERO_DATE) => BLANK,
             // Paths also lead into JSON that is stored as a string.
-            [b'{' | b'[', ..] => {
+            [b'{' | b'[', ..] if self.has_paths && is_json(text) => {
                 self.children(seen, text, depth, &mut |_, _| {});
                 TEXT
             }
+            // SQLite also reads JSON5.
+            [b'{' | b'[', ..] => TEXT | UNKNOWN,
             _ if is_numeral(text) && text.contains('.') => FRACTION_TEXT,
             _ if is_numeral(text) => INTEGER_TEXT,
             _ if instant(text).is_some() => {
@@ -177,7 +190,7 @@ impl<'w> Observer<'w> {
 
     /// Notes a value, and returns an object with its wanted members.
     pub fn fields(&mut self, seen: &mut Seen, json: &str) -> String {
-        let mut fields = String::from("{");
+        let mut fields = String::with_capacity(json.len() + 2) + "{";
         self.children(seen, json, 0, &mut |name, value| {
             let comma = if fields.len() > 1 { "," } else { "" };
             fields.extend([comma, name, ":", value]);
@@ -187,13 +200,16 @@ impl<'w> Observer<'w> {
 
     fn children(&mut self, seen: &mut Seen, json: &str, depth: usize, keep: &mut dyn FnMut(&str, &str)) {
         let wanted = self.wanted;
-        if depth == DEPTH_MAX || depth > 0 && self.paths_left == 0 || *wanted == Wanted::default() {
+        if depth == DEPTH_MAX || depth > 0 && self.paths_left == 0 || !self.has_paths {
             seen.kinds |= UNKNOWN;
             return;
         }
         let visit = |quoted: Option<&str>, value: &str| {
             if let Some(quoted) = quoted {
-                if self.member(seen, &content(quoted), value, depth) {
+                self.lookups_left = self.lookups_left.saturating_sub(1);
+                let may_matter = self.lookups_left > 0
+                    || digest(quoted.as_bytes()).is_none_or(|index| self.digests[index]);
+                if may_matter && self.member(seen, &content(quoted), value, depth) {
                     return keep(quoted, value);
                 } else if !wanted.has_items {
                     return;
@@ -202,12 +218,7 @@ impl<'w> Observer<'w> {
             self.paths_left = self.paths_left.saturating_sub(seen.others.is_none().into());
             self.json(seen.others.get_or_insert_default(), value, depth + 1);
         };
-        // SQLite also reads JSON5.
-        if serde_json::Deserializer::from_str(json).deserialize_any(Children(visit)).is_err()
-            && json.starts_with(['{', '['])
-        {
-            seen.kinds |= UNKNOWN;
-        }
+        for_each_child(json, visit);
     }
 
     /// Returns true if it is wanted.

@@ -145,7 +145,11 @@ impl<'a> Rewriter<'a> {
 fn are_never_equal(one: &Term<'_>, other: &Term<'_>) -> bool {
     let word = other.quoted().filter(|text| !text.is_empty() && !is_json(text) && !other.may_be_number());
     match one.scalar().kind {
-        Type::Text => other.kind.is_number() && !other.traits.is_mixed && Takes::Prose.accepts(one),
+        Type::Text => {
+            other.kind.is_number()
+                && !other.traits.is_mixed
+                && (Takes::Prose.accepts(one) || one.traits.is_loose && is_unquoted_month(other))
+        }
         Type::Integer | Type::Real | Type::Json => word.is_some() && !one.scalar().traits.is_mixed,
         _ => false,
     }
@@ -257,6 +261,10 @@ fn json<'a>(json: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Operand
 /// 2026-01-31 without quotes is 1994.
 pub fn is_unquoted_date(term: &Term<'_>) -> bool {
     term.kind == Type::Integer && Kind::Date.parse(&term.sql.replace([' ', '(', ')'], "")).is_some()
+}
+
+fn is_unquoted_month(term: &Term<'_>) -> bool {
+    is_unquoted_date(&term.map("", "-01"))
 }
 
 fn wrong_time<T>(time: Temporal, other: &Term<'_>) -> Result<T> {

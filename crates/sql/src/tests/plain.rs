@@ -169,10 +169,10 @@ async fn standard_date_syntax_works() {
 
 #[tokio::test]
 async fn the_last_of_many_records_can_change_a_type() {
-    let mut records = vec![&br#"{"n":1}"#[..]; 3_000];
-    records[1_500] = br#"{"n":1,"rare":1}"#;
-    records[2_999] = br#"{"n":1.0}"#;
-    assert_eq!(rows(&run("select sum(n / 2), sum(rare) from t", values(&records)).await), ["1500.0|1"]);
+    let mut records = vec![&br#"{"n":1,"a":1,"b":1,"c":1}"#[..]; 20_000];
+    records[15_000] = br#"{"n":1,"Ra_re":1,"\u00e9":1}"#;
+    records[19_999] = br#"{"n":1.0}"#;
+    assert_eq!(rows(&run("select sum(n / 2), sum(ra_re + é) from t", values(&records)).await), ["10000.0|2"]);
 }
 
 #[tokio::test]
