@@ -128,7 +128,7 @@ impl<'w> Observer<'w> {
             has_paths: *wanted != Wanted::default(),
             digests,
             paths_left: PATHS_MAX,
-            lookups_left: PATHS_MAX,
+            lookups_left: 5 * NAMES_MAX,
         }
     }
 

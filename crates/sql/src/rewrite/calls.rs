@@ -3,9 +3,10 @@
 use sqlite3_parser::ast::{Distinctness, Expr, FunctionCallOrder, FunctionTail};
 
 use super::casts::interval;
-use super::names::Stage;
+use super::names::{Stage, reference};
 use super::signatures::{AGGREGATES, Gives, SIGNATURES, Takes, advice, is_among, named, parameters};
 use super::term::{CLOCK, DURATION, TIMESTAMP};
+use super::topics::is_reserved;
 use super::unify::{unify, widest};
 use super::{Origin, Result, Rewriter, Term, Type, refuse};
 use crate::functions::time::{self, DAY, SECOND};
@@ -63,7 +64,13 @@ impl<'a> Rewriter<'a> {
         let mut terms = Vec::new();
         for (index, argument) in arguments.iter().enumerate() {
             self.is_in_modifier = moment.is_some_and(|moment| index > moment);
-            terms.push(if name.starts_with("json") { self.document(argument) } else { self.term(argument) }?);
+            let term = if name.starts_with("json") { self.document(argument) } else { self.term(argument) }?;
+            // SQLite would put a field's object into the new JSON as a string.
+            let is_nested = is_among("json_array json_object json_group_array json_group_object", name)
+                && term.kind == Type::Json
+                && term.document.source().is_some()
+                && reference(argument).is_some_and(|(_, column)| !is_reserved(&column));
+            terms.push(if is_nested { term.map("json(", ")") } else { term });
         }
         self.is_in_modifier = outer;
         terms.extend((moment == Some(terms.len())).then(|| Term::string("now".to_owned(), Type::Text)));

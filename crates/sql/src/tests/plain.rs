@@ -137,6 +137,7 @@ async fn sqlite_does_not_guess() {
         select 1 from t where strftime('%Y-%m', day) >= due => error: '2026-01' is not a time
         select id from t where iif(day > '2026-02-01', status) = 'paid' collate nocase => 101
         select cast(qty as numeric) / 2 from u => 3.5
+        select json_array(items) from t where id = 101 => [[]]
         select now() => error: current_timestamp",
     )
     .await;
