@@ -155,7 +155,8 @@ fn incomplete_input_is_reported(bootstrap: &str, registry: &str) {
 
 fn names_are_exact(bootstrap: &str) {
     assert_eq!(sql(bootstrap, &["--format", "csv"], "select count(*) as n from Orders", 0).0, "n\n1\n");
-    fails(bootstrap, &[], "select count(*) from orders, Orders", "are different topics");
+    let both = "select count(*) as n from orders, Orders";
+    assert_eq!(sql(bootstrap, &["--format", "csv"], both, 0).0, "n\n900\n");
     fails(bootstrap, &[], "select count(*) from Payments", "does not exist: did you mean \"payments\"?");
     fails(bootstrap, &["--partition", "3"], "select count(*) from orders", "has no partition 3");
 }
