@@ -18,6 +18,8 @@ const INTERVAL_MS: i64 = 3_600_000;
 /// Pauses after a blocking flaw, and after another one.
 const RETRY_MS: i64 = 30_000;
 const LATER_MS: i64 = 600_000;
+/// Google Cloud Storage allows one change of an object per second.
+const GOOGLE_PAUSE: Duration = Duration::from_millis(1_100);
 
 /// What a probe has found.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +40,12 @@ fn lesser(summary: &'static str) -> impl Fn(RemoteError) -> Flaw {
 }
 
 impl Tier {
+    async fn pause_between_changes(&self) {
+        if self.bucket.url().starts_with("gs://") {
+            tokio::time::sleep(GOOGLE_PAUSE).await;
+        }
+    }
+
     pub async fn probe(&self) -> Result<(), Flaw> {
         let (bucket, unreadable) = (&self.bucket, blocking("objects cannot be read"));
         let owner = self.found_owner().await.map_err(&unreadable)?;
@@ -47,6 +55,8 @@ impl Tier {
             .map_or(Ok(()), |owner| self.check_owner(&owner))
             .map_err(lesser("the location has another owner"))?;
         let name = format!("{PROBES}/{}", kafka_id(self.logs.store().properties().directory_id));
+        // Another probe may just have deleted the object.
+        self.pause_between_changes().await;
         bucket.put(&name, CONTENT).await.map_err(blocking("objects cannot be written"))?;
         let expect = |is_right: bool, problem: &str| {
             is_right
@@ -57,6 +67,7 @@ impl Tier {
             bucket.get(&name).await.and_then(|text| expect(text == CONTENT, "differs from what was written"));
         let listed =
             bucket.list(PROBES).await.and_then(|all| expect(all.contains_key(&name), "is not listed"));
+        self.pause_between_changes().await;
         let deleted = bucket.delete(&name).await;
         read.map_err(unreadable)?;
         listed.map_err(blocking("objects cannot be listed"))?;

@@ -22,6 +22,8 @@ use klamm_http_client::{Options, Proxies, Redirects, TIMEOUT};
 use klamm_security::tls::TlsSettings;
 
 pub(super) const CONNECTION_STRING: &str = "AZURE_STORAGE_CONNECTION_STRING";
+/// Placeholder for an account that is not used. It is the emulator's default, which therefore stays in effect.
+const EMULATOR_ACCOUNT: &str = "devstoreaccount1";
 
 /// Environment variables by name.
 pub type Variables = BTreeMap<String, String>;
@@ -104,6 +106,10 @@ pub(super) fn connect(
                 kind.is_some(),
                 "AZURE_STORAGE_ACCOUNT_NAME and AZURE_STORAGE_ACCOUNT_KEY",
             )?;
+            // The builder demands an account, but uses it only to derive the endpoint and to sign with a key.
+            let needs_no_account =
+                kind == Some("sas_token") && has(&[Azure::Endpoint]) && !has(&[Azure::AccountName]);
+            let builder = if needs_no_account { builder.with_account(EMULATOR_ACCOUNT) } else { builder };
             let builder = builder.with_credential_type(kind.unwrap_or("managed_identity"));
             given.check_azure(&builder)?;
             let builder = builder.with_container_name(bucket).with_retry(retries).with_http_connector(http);

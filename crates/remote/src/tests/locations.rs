@@ -54,6 +54,14 @@ fn the_instance_metadata_service_needs_consent() {
 }
 
 #[test]
+fn azure_needs_an_account_for_a_key_or_without_an_endpoint() {
+    for text in ["SharedAccessSignature=sig=a", "BlobEndpoint=http://store.test;AccountKey=Yg=="] {
+        let error = check_with("az://b", "", "AZURE_STORAGE_CONNECTION_STRING", text).unwrap_err();
+        assert!(error.contains("Account must be specified"), "{error}");
+    }
+}
+
+#[test]
 fn keys_of_aivens_plugin_are_used_listed_or_refused() {
     let bucket = "rsm.config.storage.s3.bucket.name=b";
     let location =

@@ -11,6 +11,10 @@ use crate::bucket::{PART_BYTES, Upload};
 const KEYS: &str = "AWS_ACCESS_KEY_ID=key AWS_SECRET_ACCESS_KEY=secret";
 const TEMPORARY: &str = r#"{"AccessKeyId": "temporary", "SecretAccessKey": "s", "Token": "t", "Expiration": "2100-01-01T00:00:00Z"}"#;
 
+/// Statuses with which the mock ends the connection instead of responding.
+const CLOSE: u16 = 0;
+const RESET: u16 = 1;
+
 /// Server that keeps the head of each request, in lower case.
 struct Mock {
     url: String,
@@ -36,12 +40,17 @@ impl Mock {
                 stream.read_exact(&mut vec![0; length.unwrap_or(0)]).await.unwrap();
                 let (status, body) = answer(&head);
                 let response = format!(
-                    "HTTP/1.1 {status} Status\r\nConnection: close\r\nETag: \"1\"\r\nContent-Length: {}\r\n\r\n{}",
+                    "HTTP/1.1 {status} Status\r\nConnection: close\r\nETag: \"1\"\r\n\
+                     Content-Type: multipart/mixed; boundary=b\r\nContent-Length: {}\r\n\r\n{}",
                     body.len(),
                     if head.starts_with("head") { "" } else { body }
                 );
                 seen.lock().push(head);
-                stream.write_all(response.as_bytes()).await.unwrap();
+                match status {
+                    CLOSE => {}
+                    RESET => stream.get_ref().set_zero_linger().unwrap(),
+                    _ => stream.write_all(response.as_bytes()).await.unwrap(),
+                }
             }
         });
         Self { url, heads, _task: AbortOnDropHandle::new(task) }
@@ -53,6 +62,13 @@ impl Mock {
         let all = format!("AWS_ENDPOINT_URL=MOCK AWS_METADATA_ENDPOINT=MOCK all_proxy=MOCK {variables}");
         let location = change(Location::parse("s3://b/p").unwrap());
         Bucket::open(&location, &values(&all.replace("MOCK", &self.url)), Clock::system()).unwrap()
+    }
+
+    /// Uses a connection string without an account, as Azure issues it for a shared access signature.
+    fn azure(&self) -> Bucket {
+        let variables =
+            "AZURE_STORAGE_CONNECTION_STRING=BlobEndpoint=MOCK/;SharedAccessSignature=sv=1&sig=c2ln";
+        self.bucket(|_| Location::parse("az://b/p").unwrap(), variables)
     }
 
     fn take(&self) -> Vec<String> {
@@ -100,6 +116,55 @@ async fn uploads_have_the_checksum_that_object_lock_needs() {
 async fn a_deletion_needs_no_bulk_api() {
     let mock = Mock::start(|head| if head.starts_with("delete ") { (204, "") } else { (400, "") }).await;
     assert_eq!(mock.bucket(as_broker, KEYS).delete("a").await, Ok(()));
+}
+
+#[tokio::test]
+async fn requests_are_repeated_after_a_closed_connection() {
+    let mut statuses = [CLOSE, RESET, 204, CLOSE, 200, RESET].into_iter();
+    let mock = Mock::start(move |_| (statuses.next().unwrap_or(200), "")).await;
+    let bucket = mock.bucket(as_broker, KEYS);
+    assert_eq!(bucket.delete("a").await, Ok(()));
+    assert_eq!(bucket.put_new("a", String::new()).await, Ok(()));
+    assert!(bucket.put_new("a", String::new()).await.is_err(), "it is not idempotent");
+}
+
+#[tokio::test]
+async fn a_shared_access_signature_with_an_endpoint_needs_no_account() {
+    let mock = Mock::start(|_| (201, "")).await;
+    let head = mock.signed_by(&mock.azure()).await;
+    assert!(head.replace(&mock.url, "").starts_with("put /b/p/a?sv=1&sig=c2ln "), "{head}");
+}
+
+#[tokio::test]
+async fn a_deletion_that_azure_throttles_inside_a_batch_is_repeated() {
+    let [busy, done, denied] = [
+        "--b\r\nContent-ID: 0\r\n\r\nHTTP/1.1 503 Busy\r\n\r\n\r\n--b--\r\n",
+        "--b\r\nContent-ID: 0\r\n\r\nHTTP/1.1 202 Accepted\r\n\r\n\r\n--b--\r\n",
+        "--b\r\nContent-ID: 0\r\n\r\nHTTP/1.1 403 Forbidden\r\n\r\n\r\n--b--\r\n",
+    ];
+    for (first, later, expected) in
+        [(busy, done, (true, 2)), (busy, busy, (false, 3)), (denied, done, (false, 1))]
+    {
+        let mut first = Some(first);
+        let mock = Mock::start(move |_| (202, first.take().unwrap_or(later))).await;
+        let result = mock.azure().delete("a").await;
+        assert_eq!((result.is_ok(), mock.take().len()), expected, "{result:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn probes_of_google_change_their_object_at_most_once_per_second() {
+    let broker = Broker::new();
+    let mut world = broker.partition();
+    let key = r#"GOOGLE_SERVICE_ACCOUNT_KEY={"private_key":"","private_key_id":"","client_email":"","disable_oauth":true}"#;
+    let bucket = Bucket::open(&Location::parse("gs://b").unwrap(), &values(key), Clock::system()).unwrap();
+    world.tier.bucket = bucket.with_store(Arc::new(FaultyStore::new(&world.faults)));
+    let mut probe = Box::pin(world.tier.probe());
+    for objects in [0, 1] {
+        assert!(tokio::time::timeout(std::time::Duration::from_secs(1), &mut probe).await.is_err());
+        assert_eq!(world.tier.bucket.list("").await.unwrap().len(), objects);
+    }
+    assert_eq!(probe.await, Ok(()));
 }
 
 #[tokio::test]
