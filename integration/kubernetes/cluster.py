@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+import textwrap
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -27,7 +28,7 @@ def sh(script: str) -> str:
 def example(name: str) -> str:
     """Returns a code block of the manual."""
     (block,) = re.findall(rf"<!-- example: {name};.*?```\w+\n(.*?)```", MANUAL.read_text("utf-8"), re.DOTALL)
-    return str(block).replace("REGISTRY", "localhost")
+    return textwrap.dedent(block).replace("REGISTRY", "localhost")
 
 
 def eventually(condition: Callable[[], object], what: str, seconds: float = 180) -> None:

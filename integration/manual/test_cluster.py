@@ -44,7 +44,7 @@ def assert_local_cluster(machine: Machine, command: Text) -> None:
     cluster.kill()
 
 
-@runs("cluster/unclean-election")
+@runs("operations/unclean-election")
 def test_an_unclean_election_leaves_leaders_alone(machine: Machine, examples: list[Example]) -> None:
     machine.serve("klamm --topic orders")
     client = Client(machine)
@@ -67,13 +67,17 @@ def test_local_secured(machine: Machine, examples: list[Example]) -> None:
     assert Client(machine, options=f"{TRUST} {login('admin', 'wrong')}").is_refused("Authentication failed")
 
 
-@runs("cluster/join")
+@runs("cluster/join", "cluster/doctor", "cluster/min-insync")
 def test_join(network: Network, examples: list[Example]) -> None:
     machines = network.several("first", "second", "third")
     nodes = [machine.serve(command) for machine, command in zip(machines, examples[0].parts)]
     client = Client(network.machine(), "second:9092")
     assert_three_replicas(client)
     client.await_voters(1, 2, 3)
+    client.tool("configs --alter --topic orders --delete-config min.insync.replicas")
+    until("no problems", lambda: client.machine.attempt("klamm doctor first:9092 --strict").returncode == 0)
+    for command, output in (example.parts for example in examples[1:]):
+        output.compare(client.machine.run(command), r"(?<=of cluster )[\w-]{22}")
     for node in nodes:
         node.kill()
     for node in [machine.start(command) for machine, command in zip(machines, examples[0].parts)]:
@@ -110,7 +114,7 @@ def test_static_voters(network: Network, examples: list[Example]) -> None:
     assert machines[0].path("/var/lib/klamm/meta.properties").exists()
 
 
-@runs("cluster/properties", "cluster/start", "cluster/format", "operations/replace-voter")
+@runs("cluster/properties", "cluster/start", "cluster-formation/format", "cluster-formation/replace-voter")
 def test_dynamic_voters(network: Network, examples: list[Example]) -> None:
     properties, start, formats, replacement = examples
     standalone, together = formats.parts

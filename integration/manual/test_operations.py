@@ -1,4 +1,4 @@
-"""Running klamm: operations.md, configuration.md, monitoring.md, upgrading.md, quotas.md and tiered-storage.md."""
+"""Running klamm: the guides in docs/operate, and their reference pages."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import shutil
 from machines import Machine, Network, until
 from manual import Example, runs
 from pages import ROOT
-from probes import Client, login
+from probes import Client, login, voters
 from programs import JARS, JAVA
 
 TRANSACTION = """
@@ -31,9 +31,14 @@ def join(node: int) -> str:
     return f"klamm --listen :9092 --join first:9092 --override node.id={node}"
 
 
+def assert_prints(machine: Machine, example: Example, *variable: str) -> None:
+    command, output = example.parts
+    output.compare(machine.run(command), *variable)
+
+
 @runs(
-    *(f"operations/{name}" for name in ("replicate", "min-insync", "replace", "add", "cordon", "remove")),
-    "balancing/uncordon",
+    *(f"operations/{name}" for name in ("replicate", "min-insync", "replace")),
+    *(f"balancing/{name}" for name in ("add", "cordon", "remove", "uncordon")),
 )
 def test_a_cluster_grows_and_changes_its_nodes(network: Network, examples: list[Example]) -> None:
     replicate, min_insync, replace, add, cordon, remove, uncordon = examples
@@ -87,9 +92,46 @@ def test_a_cluster_grows_and_changes_its_nodes(network: Network, examples: list[
     assert client.consume("orders") == ["apples"]
 
 
-@runs("operations/not-ready", "operations/recover", "operations/recover-report")
+@runs("monitoring/doctor", "operations/in-sync", "balancing/preview", "balancing/plan")
+def test_reports_of_a_growing_cluster(network: Network, examples: list[Example]) -> None:
+    doctor, in_sync, preview, plan = examples
+    first, second, third, fourth = network.several("first", "second", "third", "fourth")
+    first.serve("klamm --listen :9092 --topic orders:3")
+    second.serve(join(2))
+    third.serve(join(3))
+    client = Client(first)
+    client.await_voters(1, 2, 3)
+    until("a single warning", lambda: first.attempt(doctor.parts[0]).stdout.count("Warning") == 1)
+    assert_prints(first, doctor, r"(?<=of cluster )[\w-]{22}")
+    client.tool("rebalance --replication-factor 3")
+    client.await_replicas(1, 2, 3)
+    assert_prints(first, in_sync)
+    fourth.serve(join(4))
+    until("four brokers", lambda: len(client.brokers()) == 4)
+    # The sizes, and which replicas move, depend on the records.
+    plan.compare(first.run(preview), r"(?<= up ).*", r"(?<=orders-).*", r"(?<= with ).*B")
+
+
+@runs("monitoring/ready", "sizing/load")
+def test_a_node_is_ready_for_load(machine: Machine, examples: list[Example]) -> None:
+    ready, load = examples
+    machine.serve()
+    assert_prints(machine, ready)
+    command, output = load.parts
+    output.compare(machine.run(command).splitlines()[-1], r"[\d.]+(?= (ms|MB/sec|records/sec))")
+
+
+@runs("production/no-founding")
+def test_an_empty_node_founds_no_cluster(machine: Machine, examples: list[Example]) -> None:
+    command, output = examples[0].parts
+    done = machine.attempt(command)
+    assert done.returncode == 1
+    output.compare(done.stderr)
+
+
+@runs(*(f"operations/{name}" for name in ("not-ready", "recover-preview", "recover-report", "recover", "voters")))
 def test_a_lost_majority(network: Network, examples: list[Example]) -> None:
-    not_ready, recover, report = examples
+    not_ready, ask, report, accept, describe = examples
     first, second, fifth = network.machine("first", 1), network.machine("second", 6), network.machine("fifth", 5)
     start = f"{join(5)} --data-dir /var/lib/klamm"
     nodes = [first.serve("klamm --listen :9092"), second.serve(join(2)), fifth.serve(start)]
@@ -111,18 +153,18 @@ def test_a_lost_majority(network: Network, examples: list[Example]) -> None:
     not_ready.compare(until("/readyz to fail", refusal), r"\d+(?= s)")
     nodes[2].kill()
 
-    ask, accept = recover.parts
     answer = fifth.attempt(ask)
     report.compare(answer.stdout, r"(?<=of cluster )[\w-]{22}")
     assert answer.returncode == 0
     fifth.run(accept)
     fifth.serve(start)
     client.await_voters(5)
+    assert set(voters(fifth.run(describe))) == {5}
     client.await_replicas(5)
     assert client.consume("orders") == ["apples"]
 
 
-@runs("operations/dead-letters")
+@runs("dead-letters/enable")
 def test_dead_letters(machine: Machine, examples: list[Example]) -> None:
     machine.serve()
     machine.run(examples[0])
@@ -133,7 +175,7 @@ def test_dead_letters(machine: Machine, examples: list[Example]) -> None:
     client.await_record("dlq.orders", "poison")
 
 
-@runs("upgrading/skip-batch")
+@runs("early-builds/skip-batch")
 def test_skipping_a_batch(machine: Machine, examples: list[Example]) -> None:
     look, skip = examples[0].parts
     machine.serve()
@@ -144,9 +186,10 @@ def test_skipping_a_batch(machine: Machine, examples: list[Example]) -> None:
     assert re.search(r"orders +0 +1300 ", client.tool("consumer-groups --describe --group billing"))
 
 
-@runs("operations/export")
+@runs("troubleshooting/export")
 def test_export(machine: Machine, examples: list[Example]) -> None:
-    export, dump, shell = examples[0].parts
+    export, dump = examples[0].parts
+    shell = "kafka-metadata-shell.sh --snapshot exported/00000000000000000000.log"
     machine.serve("klamm --topic orders").stop()
     machine.run(export)
     assert re.search('TOPIC_RECORD.*"name":"orders"', machine.run(dump))
@@ -173,9 +216,11 @@ def test_jaas_file(machine: Machine, examples: list[Example]) -> None:
     assert Client(machine, options=login("alice", "wrong", "SASL_PLAINTEXT")).is_refused("Authentication failed")
 
 
-@runs("quotas/set")
+@runs("quotas/set", "quotas/limit", "quotas/describe")
 def test_quotas(machine: Machine, examples: list[Example]) -> None:
     machine.serve()
+    for example in examples[1:]:
+        assert_prints(machine, example)
     for command in examples[0].parts:
         machine.run(command)
         ((entity, quotas),) = re.findall(r"(--entity-type .*) --add-config (\S+)", command.printed)
