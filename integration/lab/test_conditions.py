@@ -62,6 +62,25 @@ def test_exactly_counts_committed_records_and_at_least_counts_offsets(kafka: Kaf
     kafka.wait("topic orders has at least 4 records")
 
 
+@pytest.mark.filterwarnings("error:klamm")
+def test_a_count_that_passes_with_a_duplicate_gives_a_warning(kafka: Kafka) -> None:
+    kafka.produce("orders", "apples")
+    kafka.wait("topic orders has 1 record")
+    kafka.produce("orders", "apples")
+    kafka.wait("topic orders has at least 1 record")
+    with pytest.warns(UserWarning, match="topic orders has 2 records, .* write 'has exactly 1'") as caught:
+        kafka.wait("topic orders has 1 record")
+    assert caught[0].filename == __file__
+
+
+@pytest.mark.filterwarnings("error:klamm")
+def test_a_rule_that_no_request_can_reach_gives_a_warning(kafka: Kafka) -> None:
+    kafka.fault("Produce always delay=1ms")
+    kafka.fault("Fetch topic=orders cut")
+    with pytest.warns(UserWarning, match="rule 3 has no effect, because rule 1"):
+        kafka.fault("Produce topic=orders cut")
+
+
 @pytest.mark.kafka(topics=["orders"], nodes=3)
 def test_records_has_all_that_is_acknowledged_or_committed(kafka: Kafka) -> None:
     plain, transactional = producer(kafka, acks=1), producer(kafka, transactional_id="payments")

@@ -390,6 +390,9 @@ func send(client *http.Client, method, path string, body, answer any) error {
 		return err
 	}
 	defer response.Body.Close()
+	if warning := response.Header.Get("Klamm-Warning"); warning != "" {
+		fmt.Fprintf(os.Stderr, "klamm warning: %s\n", warning)
+	}
 	text, err := io.ReadAll(response.Body)
 	if err != nil {
 		return err

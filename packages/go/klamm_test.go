@@ -34,6 +34,24 @@ func TestEachTestHasAClusterOfItsOwn(t *testing.T) {
 	}
 }
 
+// Not parallel, as it replaces standard error.
+func TestARuleThatNoRequestCanReachGivesAWarning(t *testing.T) {
+	cluster, original := New(t), os.Stderr
+	reader, writer, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	defer func() { os.Stderr = original }()
+	os.Stderr = writer
+	cluster.Fault("Produce always delay=1ms")
+	cluster.Fault("Produce cut")
+	writer.Close()
+	if text, _ := io.ReadAll(reader); !strings.HasPrefix(string(text), "klamm warning: rule 2 has no effect") {
+		t.Fatalf("standard error has %q", text)
+	}
+}
+
 func TestAClusterHasASchemaRegistry(t *testing.T) {
 	t.Parallel()
 	response, err := http.Get(New(t).SchemaRegistryURL + "/subjects")

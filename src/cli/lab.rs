@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 use tempfile::NamedTempFile;
 use tokio_util::io::{ReaderStream, StreamReader};
 
-use crate::cli::http::{self, Call, request, send};
+use crate::cli::http::{self, Call, request};
 use klamm_base::process::output;
 use klamm_config::key::ConfigError;
 
@@ -219,16 +219,20 @@ impl LabOptions {
         };
         let body = body.map(Body::from);
         let call = Call { method, url, body, authority: None, timeout: Some(timeout) };
-        let (status, text) = send(call).await.map_err(|error| {
-            ConfigError(format!("cannot use the lab at {at}: {error}. Start klamm with --lab"))
-        })?;
+        let failed =
+            |error| ConfigError(format!("cannot use the lab at {at}: {error}. Start klamm with --lab"));
+        let response = request(call).await.map_err(failed)?;
+        let (status, header) =
+            (response.status(), response.headers().get(klamm_lab::WARNING_HEADER).cloned());
+        let text = http::text(response).await.map_err(failed)?;
         if status.is_success() && matches!(self.action, Action::Records { .. }) {
             let records: Vec<&RawValue> = serde_json::from_str(&text)
                 .map_err(|error| ConfigError(format!("invalid response: {error}")))?;
             return Ok(records.iter().map(|record| record.get()).collect::<Vec<_>>().join("\n"));
         }
         let answer: Value = serde_json::from_str(&text).unwrap_or_default();
-        for warning in answer["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        let warnings = answer["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str);
+        for warning in warnings.chain(header.iter().filter_map(|value| value.to_str().ok())) {
             output::stderr().say(&format!("klamm warning: {warning}"));
         }
         if status.is_success()

@@ -39,6 +39,7 @@ use klamm_server::faults::Faults;
 use klamm_server::logging::LogLevels;
 use klamm_storage::Snapshot;
 
+pub use http::WARNING_HEADER;
 pub use snapshots::ClusterSnapshot;
 
 /// The cluster of the broker that runs the lab.

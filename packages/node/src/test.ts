@@ -131,6 +131,8 @@ async function send(agent: Agent | false, method: string, path: string, body?: u
   const url = new URL(path, address.includes('://') ? address : `http://${address}`)
   const [status, text] = await new Promise<[number, string]>((resolve, reject) => {
     const sent = request(url, { method, agent }, (response) => {
+      const warning = response.headers['klamm-warning']
+      if (typeof warning === 'string') console.warn(WARNING + warning)
       let text = ''
       response.setEncoding('utf8')
       response.on('data', (part: string) => (text += part))

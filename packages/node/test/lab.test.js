@@ -37,6 +37,15 @@ test('clusters know nothing of each other, and errors say what to write', async 
   await assert.rejects(one.wait('topic orders has 1 record', 50), /topic orders has 0 records/)
 })
 
+test('a rule that no request can reach gives a warning', async (t) => {
+  const warn = t.mock.method(console, 'warn', () => {})
+  const cluster = await kafka()
+  t.after(() => cluster.close())
+  await cluster.fault('Produce always delay=1ms')
+  await cluster.fault('Produce cut')
+  assert.match(warn.mock.calls[0].arguments[0], /^klamm warning: rule 2 has no effect/)
+})
+
 test('a cluster begins with the contents of a file', async (t) => {
   const cluster = await kafka({ seed: 'test/orders.yaml' })
   t.after(() => cluster.close())

@@ -23,6 +23,7 @@ struct Rule {
     hits: u64,
     over: bool,
     failure: Option<String>,
+    warning: Option<String>,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -129,7 +130,7 @@ fn cluster_card(cluster: &Cluster, is_writable: bool) -> Markup {
     let rows = html! {
         @for rule in cluster.faults.iter().take(RULES_SHOWN) {
             tr {
-                td.wide { code { (clipped(&rule.rule, 300)) } @if let Some(failure) = &rule.failure { small { (failure) } } }
+                td.wide { code { (clipped(&rule.rule, 300)) } @for note in rule.failure.iter().chain(&rule.warning) { small { (note) } } }
                 td.number { (number(rule.hits)) }
                 td { div.actions {
                     @if rule.over { span.badge { "Over" } } @else { (ui::badge(Tone::Warning, "Active")) }

@@ -35,6 +35,8 @@ use klamm_server::faults::rule::{Action, Event, Rule, duration};
 
 /// Description of all routes.
 const OPENAPI: &str = include_str!("../openapi.json");
+/// Header of a successful response to a request that may not do what its author expects. Status 204 allows no body.
+pub const WARNING_HEADER: &str = "klamm-warning";
 /// Maximum timeout of a request that waits.
 const WAIT_MAX: Duration = Duration::from_secs(600);
 const WAIT_DEFAULT: Duration = Duration::from_secs(30);
@@ -58,6 +60,10 @@ fn answer(status: StatusCode, value: &Value) -> Response {
 
 fn ok(value: &Value) -> Response {
     answer(StatusCode::OK, value)
+}
+
+fn warned(response: impl IntoResponse, warning: Option<String>) -> Response {
+    (warning.map(|warning| [(WARNING_HEADER, warning)]), response).into_response()
 }
 
 fn invalid(reason: impl Into<String>) -> Refusal {
@@ -230,7 +236,12 @@ async fn remove(State(lab): State<Arc<Lab>>, Path(name): Path<String>) -> Answer
 }
 
 fn listed(cluster: &VirtualCluster) -> Value {
-    let rule = |hits: klamm_server::faults::rules::Hits| json!({"id": hits.id, "rule": hits.text, "hits": hits.hits, "over": hits.is_over, "failure": hits.failure});
+    let rule = |hits: klamm_server::faults::rules::Hits| {
+        json!({
+            "id": hits.id, "rule": hits.text, "hits": hits.hits, "over": hits.is_over, "failure": hits.failure,
+            "warning": cluster.faults.warning(hits.id),
+        })
+    };
     cluster.faults.list().into_iter().map(rule).collect()
 }
 
@@ -254,7 +265,8 @@ async fn add_fault(
         event.caller = caller;
     }
     cluster.check_rule(&rule).await.map_err(invalid)?;
-    Ok(answer(StatusCode::CREATED, &json!({"id": cluster.faults.add_and_interrupt(rule).await})))
+    let id = cluster.faults.add_and_interrupt(rule).await;
+    Ok(warned(answer(StatusCode::CREATED, &json!({"id": id})), cluster.faults.warning(id)))
 }
 
 async fn remove_faults(State(lab): State<Arc<Lab>>, Path(name): Path<String>) -> Answer {
@@ -396,11 +408,12 @@ async fn wait(
     if matches!(condition, Condition::ExactRecords { .. } | Condition::NoLag { .. }) {
         cluster.settle().await;
     }
+    let client = client(&cluster, &caller).await?;
     condition
-        .wait(&client(&cluster, &caller).await?, timeout)
+        .wait(&client, timeout)
         .await
         .map_err(|missing| Refusal(StatusCode::REQUEST_TIMEOUT, missing))?;
-    Ok(StatusCode::NO_CONTENT.into_response())
+    Ok(warned(StatusCode::NO_CONTENT, condition.warning(&client).await))
 }
 
 #[derive(Deserialize)]

@@ -176,6 +176,15 @@ impl Faults {
         id
     }
 
+    /// Returns a warning if no request can reach the rule. That is no error, as a test may remove the earlier rule.
+    pub fn warning(&self, id: u64) -> Option<String> {
+        let earlier = self.rules.lock().shadow_of(id)?;
+        Some(format!(
+            "rule {id} has no effect, because rule {earlier} always takes its requests first: remove rule {earlier}, \
+             or add it last"
+        ))
+    }
+
     /// Registers a request that may wait for records. Returns what ends its wait, and a guard for as long as it runs.
     pub(crate) fn begin_fetch(&self, api: &str) -> Option<(CancellationToken, TaskTrackerToken)> {
         let fetches = WAITING_APIS.contains(&api).then(|| self.fetches.lock())?;

@@ -210,7 +210,7 @@ pub struct Rule {
     pub text: String,
     /// Names of APIs; empty for all.
     apis: Vec<String>,
-    selectors: Vec<(Selector, Regex)>,
+    selectors: Vec<(Selector, Glob)>,
     pub skip: u64,
     pub limit: Limit,
     /// Fraction of the matching requests to affect, from 0 to 1.
@@ -262,10 +262,23 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     klamm_base::types::datetime::parse_duration_ms(text).map(|ms| Duration::from_millis(ms.unsigned_abs()))
 }
 
-/// Compiles a glob in which `*` matches any string.
-fn glob(text: &str) -> Result<Regex, String> {
+/// Pattern in which `*` matches any string.
+#[derive(Clone, Debug)]
+struct Glob {
+    text: String,
+    regex: Regex,
+}
+
+impl Glob {
+    fn is_match(&self, text: &str) -> bool {
+        self.regex.is_match(text)
+    }
+}
+
+fn glob(text: &str) -> Result<Glob, String> {
     let pattern = regex::escape(text).replace("\\*", ".*");
-    Regex::new(&format!("^(?s:{pattern})$")).map_err(|error| error.to_string())
+    let regex = Regex::new(&format!("^(?s:{pattern})$")).map_err(|error| error.to_string())?;
+    Ok(Glob { text: text.to_owned(), regex })
 }
 
 /// True if some string matches both patterns.
@@ -440,17 +453,44 @@ impl Rule {
     /// True if the rule matches the request.
     #[must_use]
     pub fn fits(&self, call: &Call<'_>, targets: &[Target]) -> bool {
-        let fits = |(selector, pattern): &(Selector, Regex)| match selector {
+        let fits = |(selector, pattern): &(Selector, Glob)| match selector {
             Selector::Client => pattern.is_match(call.client),
             Selector::User => pattern.is_match(call.user),
             Selector::Node => pattern.is_match(&call.node.to_string()),
             Selector::Topic | Selector::Partition | Selector::Group | Selector::Transaction => true,
         };
-        // Errors are injected per target, so a request without targets cannot get one.
-        let needs_target = self.has_targets() || matches!(self.action, Action::Error(_));
         self.is_about(call.api)
             && self.selectors.iter().all(fits)
-            && (targets.is_empty() && !needs_target || targets.iter().any(|target| self.hits(target)))
+            && (targets.is_empty() && !self.needs_target() || targets.iter().any(|target| self.hits(target)))
+    }
+
+    /// True if this rule matches every request that the other one does, and the two compete for it.
+    pub(super) fn covers(&self, other: &Self) -> bool {
+        let actions = [&self.action, &other.action];
+        // `corrupt` rules are chosen in a pass of their own.
+        let competes = !actions.contains(&&Action::Observe)
+            && (self.action == Action::Corrupt) == (other.action == Action::Corrupt);
+        let has_apis =
+            self.apis.is_empty() || !other.apis.is_empty() && other.apis.iter().all(|api| self.is_about(api));
+        // Only a `*` matches the `*` in another pattern's text, so a match proves that this pattern is the wider one.
+        let is_wider = |(selector, pattern): &(Selector, Glob)| {
+            pattern.text == "*" && matches!(selector, Selector::Client | Selector::User | Selector::Node)
+                || other
+                    .selectors
+                    .iter()
+                    .any(|(its, narrow)| its == selector && pattern.is_match(&narrow.text))
+        };
+        // Clients send these without topics too, and such a request cannot get an error.
+        let may_lack_targets = other.is_about("Metadata") && !other.needs_target();
+        competes
+            && has_apis
+            && self.selectors.iter().all(is_wider)
+            && !(self.needs_target() && may_lack_targets)
+    }
+
+    /// Errors are injected per target, so a request without targets cannot get one.
+    fn needs_target(&self) -> bool {
+        self.has_targets() || matches!(self.action, Action::Error(_))
     }
 
     fn has_targets(&self) -> bool {
@@ -462,7 +502,7 @@ impl Rule {
     #[must_use]
     pub fn hits(&self, target: &Target) -> bool {
         let is =
-            |pattern: &Regex, name: &Option<String>| name.as_ref().is_some_and(|name| pattern.is_match(name));
+            |pattern: &Glob, name: &Option<String>| name.as_ref().is_some_and(|name| pattern.is_match(name));
         self.selectors.iter().all(|(selector, pattern)| match selector {
             Selector::Topic => is(pattern, &target.topic),
             Selector::Partition => is(pattern, &target.partition.map(|partition| partition.to_string())),

@@ -138,6 +138,20 @@ impl Rules {
         self.entries.iter().any(|entry| entry.rule.is_about(api) && needs_topics(entry))
     }
 
+    /// Returns an earlier rule that takes all requests of this one until it is removed. A hold ends with its release.
+    pub(super) fn shadow_of(&self, id: u64) -> Option<u64> {
+        let index = self.entries.iter().position(|entry| entry.id == id)?;
+        let later = Some(&self.entries[index]).filter(|entry| !entry.is_over(None))?;
+        let takes_all = |Entry { rule, matched, .. }: &&Entry| {
+            rule.limit == Limit::Always
+                && *matched >= rule.skip
+                && rule.share.is_none_or(|share| share >= 1.0)
+                && !matches!(rule.action, Action::Hold(_))
+                && rule.covers(&later.rule)
+        };
+        self.entries[..index].iter().find(takes_all).map(|entry| entry.id)
+    }
+
     pub fn list(&self) -> Vec<Hits> {
         let hits = |entry: &Entry| Hits {
             id: entry.id,
@@ -214,6 +228,36 @@ mod tests {
         assert_eq!(ask(&mut rules, "Produce", "other", 0), None);
         let hits: Vec<_> = rules.list().iter().map(|rule| (rule.hits, rule.is_over)).collect();
         assert_eq!(hits, [(2, true), (7, false)]);
+    }
+
+    #[test]
+    fn a_rule_is_shadowed_only_if_no_request_can_reach_it() {
+        for (first, second, is_shadowed) in [
+            ("Produce always delay=1ms", "Produce topic=orders cut", true),
+            ("* client=* always hang", "Produce,Fetch cut", true),
+            ("Produce topic=o* share=1 cut", "Produce topic=or*s partition=1 hang", true),
+            ("Produce always error=NOT_ENOUGH_REPLICAS", "Produce cut", true),
+            ("Fetch always corrupt", "Fetch corrupt", true),
+            ("Produce topic=or* always cut", "Produce topic=o* cut", false),
+            ("Produce client=a always cut", "Produce topic=a cut", false),
+            ("Produce always cut", "Produce,Fetch cut", false),
+            ("Produce always cut", "* cut", false),
+            ("Produce times=9 cut", "Produce cut", false),
+            ("Produce always skip=1 cut", "Produce cut", false),
+            ("Produce share=0.5 cut", "Produce cut", false),
+            ("Produce always hold=gate", "Produce cut", false),
+            ("Produce always observe", "Produce cut", false),
+            ("Produce always cut", "Produce observe", false),
+            ("Fetch always delay=1ms", "Fetch corrupt", false),
+            ("Metadata always error=LEADER_NOT_AVAILABLE", "Metadata cut", false),
+        ] {
+            let rules = rules(&[first, second]);
+            assert_eq!(
+                [1, 2].map(|id| rules.shadow_of(id)),
+                [None, is_shadowed.then_some(1)],
+                "{first}; {second}"
+            );
+        }
     }
 
     #[test]

@@ -286,6 +286,8 @@ class Kafka:
         if response.status >= 400:
             reason = answer.get("error") if isinstance(answer, dict) else None
             raise LabError(reason or f"status {response.status}: start klamm with --lab")
+        if warning := response.getheader("Klamm-Warning"):
+            warnings.warn(f"klamm: {warning}", stacklevel=4)
         return answer
 
 

@@ -27,6 +27,7 @@ public final class KafkaLab implements AutoCloseable {
     private static final Duration TIMEOUT = Duration.ofSeconds(30);
     private static final Pattern STATUS = Pattern.compile("HTTP/1.1 (\\d+)");
     private static final Pattern LENGTH = Pattern.compile("(?i)content-length: *(\\d+)");
+    private static final Pattern WARNING = Pattern.compile("(?im)^klamm-warning: *(.+)");
 
     private final URI lab;
     /** The cluster ends when this connection closes, however that comes. */
@@ -275,6 +276,7 @@ public final class KafkaLab implements AutoCloseable {
         if (!status.find() || Integer.parseInt(status.group(1)) >= 400) {
             throw new IllegalStateException(answer.contains("\"error\"") ? field(answer, "error") : "start klamm with --lab");
         }
+        WARNING.matcher(headers).results().forEach(warning -> System.err.println("klamm warning: " + warning.group(1)));
         return answer;
     }
 

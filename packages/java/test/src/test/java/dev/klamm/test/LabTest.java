@@ -9,6 +9,8 @@ import dev.klamm.junit.KafkaLab;
 import dev.klamm.junit.KlammTest;
 import dev.klamm.junit.NewRecord;
 import dev.klamm.junit.StoredRecord;
+import java.io.ByteArrayOutputStream;
+import java.io.PrintStream;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
@@ -69,6 +71,20 @@ class LabTest {
         kafka.run("compact topic=prices");
         assertEquals(List.of("2"), kafka.records("prices").stream().map(StoredRecord::value).toList());
         assertThrows(IllegalStateException.class, () -> kafka.produce("missing", "a"));
+    }
+
+    @Test
+    void aRuleThatNoRequestCanReachGivesAWarning(KafkaLab kafka) {
+        var original = System.err;
+        var printed = new ByteArrayOutputStream();
+        System.setErr(new PrintStream(printed, true));
+        try {
+            kafka.fault("Produce always delay=1ms");
+            kafka.fault("Produce cut");
+        } finally {
+            System.setErr(original);
+        }
+        assertTrue(printed.toString().contains("klamm warning: rule 2 has no effect"), printed.toString());
     }
 
     @Test
