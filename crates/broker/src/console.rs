@@ -1,7 +1,7 @@
 //! Connects the web console to a node.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use super::Node;
 use crate::admin::Hosts;
@@ -20,7 +20,9 @@ pub(super) fn hosts(console: Option<&Prepared>, info: &NodeInfo, config: &Broker
     let mut hosts = console.map(|console| console.0.hosts.clone()).unwrap_or_default();
     hosts.extend(info.listeners.iter().filter_map(|Listener { host, .. }| host.clone()));
     hosts.extend(klamm_base::platform::host_name());
-    Arc::new(Hosts { names: hosts, trusts_loopback: config.is_enabled("klamm.http.trust.loopback") })
+    let key = "klamm.http.trust.loopback";
+    let skipped_login = (!config.layers.statics.contains_key(key)).then(Once::new);
+    Arc::new(Hosts { names: hosts, trusts_loopback: config.is_enabled(key), skipped_login })
 }
 
 impl Prepared {

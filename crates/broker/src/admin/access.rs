@@ -346,7 +346,11 @@ impl Guard {
             Permission::Cluster(_) if self.path == super::LAB.0 => Route::Lab,
             Permission::Cluster(_) => Route::Denied,
         };
-        if hosts.admit(route, matches!(check, Check::Login(_)), client, parts)? == Trust::Local {
+        let has_login = matches!(check, Check::Login(_));
+        if hosts.admit(route, has_login, client, parts)? == Trust::Local {
+            if has_login {
+                hosts.warn_of_skipped_login(self.path);
+            }
             return if route == Route::Metrics { anonymous() } else { Ok(Caller::Node) };
         }
         let (principal, operation) = match check {

@@ -27,6 +27,7 @@ use klamm_server::net::sockets::Sockets;
 use klamm_server::net::tls::ListenerTls;
 use klamm_server::node::BrokerHandles;
 use klamm_server::node::schemas::RegistryUser;
+use klamm_server::node::security::schema_writers;
 
 /// Connections, of which the oldest makes room for a new one. At most a quarter of the broker's.
 const CONNECTIONS_MAX: u32 = 4_096;
@@ -105,7 +106,10 @@ pub(crate) async fn run(sockets: Sockets, port: Port) {
     let [requests, responses] =
         [REQUESTS_BYTES, RESPONSES_BYTES].map(|bytes| Arc::new(Semaphore::new(bytes)));
     let router = Router::new().fallback(handle).with_state(Arc::new(Service { port, requests, responses }));
-    server::serve(sockets, router, broker, tls, limits).await;
+    tokio::join!(
+        server::serve(sockets, router, Arc::clone(&broker), tls, limits),
+        broker.stopping.run_until_cancelled(schema_writers::watch(&broker)),
+    );
 }
 
 async fn handle(State(service): State<Arc<Service>>, request: Request) -> Response {

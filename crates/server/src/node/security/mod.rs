@@ -14,6 +14,7 @@ pub(crate) mod logins;
 pub mod outbound;
 pub mod protection;
 pub mod reload;
+pub mod schema_writers;
 pub mod settings;
 pub mod token_keys;
 mod users;
