@@ -1,4 +1,4 @@
-"""Secured brokers: security.md, tls.md and oauth.md."""
+"""Secured brokers: the pages in docs/security."""
 
 from __future__ import annotations
 
@@ -76,9 +76,19 @@ def equip(machine: Machine, certificates: Path) -> Machine:
     return machine
 
 
-@runs("security/one-line", "security/log")
+def compare(machine: Machine, example: Example, *variable: str) -> None:
+    """Runs the command after the prompt, and compares both of its streams with the rest of the block."""
+    command, output = example.parts
+    done = machine.attempt(command)
+    output.compare(done.stderr + done.stdout, *variable)
+
+
+@runs(
+    *(f"security/{name}" for name in ("one-line", "log", "client", "create")),
+    *(f"security/{name}" for name in ("refused", "denied", "grant", "password")),
+)
 def test_one_line(machine: Machine, examples: list[Example]) -> None:
-    lines, log = examples
+    lines, log, client, create, refused, denied, grant, password = examples
     tls, user, everything = lines.parts
     broker = machine.serve(tls)
     Client(machine, options=f"{TRUST} -X security.protocol=SSL").round_trip()
@@ -93,11 +103,44 @@ def test_one_line(machine: Machine, examples: list[Example]) -> None:
     log.compare("listener security" + broker.line("listener security ").split("listener security")[1])
     admin = Client(machine, options=f"{TRUST} {login('admin', 'secret')}")
     bob = Client(machine, options=f"{TRUST} {login('bob', 'secret2')}")
+    settings = client.replace("/home/you", str(machine.home))
+    machine.write("admin.properties", settings)
+    machine.write("bob.properties", settings.replace("admin", "bob").replace("secret", "secret2"))
+    compare(machine, create)
+    compare(machine, refused)
+    compare(machine, denied, r"\d+s ago", r"127\.0\.0\.1|::1")
     admin.produce("orders-eu", "apples")
     admin.produce("payments", "1")
     assert machine.run(bob.kcat("-G app -o beginning -c 1 -q orders-eu")) == "apples\n"
     bob.produce("payments", "2")
     assert bob.is_refused("authorization failed", "orders-eu")
+    machine.run(grant)
+    machine.run(refused.parts[0])
+    compare(machine, password)
+    assert Client(machine, options=f"{TRUST} {login('alice', 'secret3')}").brokers()
+
+
+@pytest.mark.parametrize(
+    ("options", "warnings"),
+    [("--user a:b", 1), ("--user a:b --override klamm.http.trust.loopback=true", 0), ("", 0)],
+)
+def test_a_skipped_login_gives_one_warning(machine: Machine, options: str, warnings: int) -> None:
+    broker = machine.serve(f"klamm {options}")
+    for path in ("readyz", "metrics", "metrics"):
+        machine.run(f"curl -sf localhost:9404/{path}")
+    broker.stop()
+    lines = [line for line in broker.output().splitlines() if "local HTTP client without a login" in line]
+    assert len(lines) == warnings
+    assert all("/metrics" in line and "klamm.http.trust.loopback=false" in line for line in lines)
+
+
+@runs("tls/own", "tls/trust", "tls/check")
+def test_own_certificate(network: Network, certificates: Path, examples: list[Example]) -> None:
+    own, trust, check = examples
+    server, laptop = (equip(machine, certificates) for machine in network.several("kafka1", "laptop"))
+    server.serve(own)
+    laptop.write("client.properties", trust)
+    compare(laptop, check)
 
 
 @runs("security/users-file")
@@ -115,7 +158,7 @@ def test_users_file(machine: Machine, examples: list[Example]) -> None:
 
 
 @runs(
-    *(f"security/{name}" for name in ("properties", "admin", "scram", "acls")),
+    *(f"kafka-configuration/{name}" for name in ("properties", "admin", "scram", "acls")),
     *(f"tls/{name}" for name in ("client-certificate", "keystore")),
 )
 def test_server_properties(network: Network, certificates: Path, examples: list[Example]) -> None:
@@ -152,7 +195,7 @@ def test_server_properties(network: Network, certificates: Path, examples: list[
     until("the new certificate", lambda: renewed in laptop.run(handshake))
 
 
-@runs("security/properties", "security/kerberos")
+@runs("kafka-configuration/properties", "kafka-configuration/kerberos")
 def test_kerberos(network: Network, certificates: Path, examples: list[Example]) -> None:
     server = equip(network.machine("kafka1", domain="example.com"), certificates)
     packages = SHARED_CACHE / "kerberos/usr"
@@ -169,9 +212,9 @@ def test_kerberos(network: Network, certificates: Path, examples: list[Example])
     Client(server, "kafka1:9093", f"{CA} {options}").round_trip()
 
 
-@runs("security/properties", "oauth/validate", "oauth/obtain")
+@runs("kafka-configuration/properties", "oauth/validate", "oauth/obtain", "oauth/client", "oauth/check")
 def test_oauth(network: Network, certificates: Path, examples: list[Example]) -> None:
-    properties, validate, obtain = examples
+    properties, validate, obtain, client, check = examples
     machines = network.several("id.example.com", "kafka1", "kafka2")
     provider, first, second = (equip(machine, certificates) for machine in machines)
     provider.start(f"python {Path(__file__).with_name('provider.py')}").line("listening")
@@ -184,6 +227,8 @@ def test_oauth(network: Network, certificates: Path, examples: list[Example]) ->
     first.serve(START)
     second.serve(START)
     assert provider.run("python", OAUTH_CLIENT) == "0\n"
+    provider.write("client.properties", client)
+    compare(provider, check)
     unsigned = "-X security.protocol=SASL_SSL -X sasl.mechanism=OAUTHBEARER"
     unsigned += " -X enable.sasl.oauthbearer.unsecure.jwt=true -X sasl.oauthbearer.config=principal=kafka"
     for port in (9092, 9093):

@@ -6,12 +6,15 @@ from machines import Machine
 from manual import Example, runs
 
 
-@runs("schema-validation/validate")
+@runs("schema-validation/validate", "schema-validation/rejected")
 def test_validation(machine: Machine, examples: list[Example]) -> None:
-    *accepted, without_id, undecodable = examples[0].parts
+    accepted, rejected = examples
     machine.serve("klamm --schema-registry")
-    for command in accepted:
-        machine.run(command)
-    for command in (without_id, undecodable):
-        assert "failed to validate record" in machine.attempt(command).stderr
+    machine.run(accepted)
+    command, error = rejected.parts
+    error.compare(machine.attempt(command).stderr)
+    # The second has the schema's id, and one byte too many.
+    for value in ("true", r"\0\0\0\0\1\2\2"):
+        done = machine.attempt(f"printf '{value}' | kcat -b localhost:9092 -P -t orders")
+        assert "failed to validate record" in done.stderr
     assert machine.run("klamm get-offsets --bootstrap-server localhost:9092 --topic orders") == "orders:0:1\n"
