@@ -181,11 +181,11 @@ groups:
           summary: "{{ $labels.instance }} does not save the snapshot that klamm restore --remote needs"
           runbook_url: docs/operate/runbook.md#klammtieredsnapshotisold
       - alert: KlammBackupIsOld
-        expr: time() - max by (job, namespace) (klamm_backup_timestamp_seconds) > 26 * 3600
+        expr: time() - max by (job, namespace) (klamm_backup_timestamp_seconds or klamm_backup_first_attempt_timestamp_seconds) > 26 * 3600
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "the newest complete backup is {{ $value | humanizeDuration }} old"
+          summary: "no backup has completed for {{ $value | humanizeDuration }}"
           runbook_url: docs/operate/runbook.md#klammbackupisold
           description: Check the job that runs klamm backup. The threshold suits a daily one; lower it for a more frequent one.
       - alert: KlammNoBackup

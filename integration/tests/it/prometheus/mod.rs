@@ -349,6 +349,7 @@ const FIRES: &[(&str, &[(&str, &str)])] = &[
         "KlammTieredCopyIsBehind",
         &[("klamm_remote_uncopied_age_seconds{instance=\"a\",topic=\"t\"}", "3000+60x30")],
     ),
+    ("KlammBackupIsOld", &[("klamm_backup_first_attempt_timestamp_seconds{instance=\"a\"}", "-100000x30")]),
     ("KlammBackupIsOld", &[("klamm_backup_timestamp_seconds{instance=\"a\"}", "-100000x30")]),
     ("KlammTieredStorageStalls", &[("klamm_remote_stalled_seconds{instance=\"a\"}", "90x30")]),
     (
