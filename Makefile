@@ -261,6 +261,10 @@ advisories: ## Check the Rust dependencies against the RustSec advisories; needs
 docs: setup ## Update the generated tables of the manual, and add new interfaces to the lists in checks/docs
 	KLAMM_UPDATE_DOCS=1 $(CARGO_TEST) --lib docs_
 
+.PHONY: site
+site: ## Build the manual as a searchable website in target/site/html, and check its links; installs mdBook with micromamba
+	@. scripts/apt.sh && . scripts/conda.sh && conda_programs mdbook mdbook=0.5.2 && python3 -B scripts/manual-site.py $(TARGET_DIR)/site
+
 .PHONY: console-screenshots
 console-screenshots: setup-console $(if $(KLAMM_BIN),,test-build) ## Every page of the console in light, dark and 360 px, into target/screenshots
 	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/console/screenshots $(TARGET_DIR)/screenshots
@@ -374,6 +378,12 @@ test-packages-debug: $(if $(KLAMM_BIN),,test-build) ## test-packages for Python,
 .PHONY: test-kubernetes
 test-kubernetes: $(if $(KLAMM_BIN),,dist/klamm) ## The Helm chart on a real single-node Kubernetes, under load; needs root. ARGS="…" are pytest's arguments
 	KLAMM_BIN=$(abspath $(or $(KLAMM_BIN),dist/klamm)) integration/kubernetes/run $(TARGET_DIR)/test-logs $(ARGS)
+
+.PHONY: test-compose
+test-compose: $(if $(KLAMM_BIN),,dist/klamm) ## The Compose files of examples/, under podman; needs root
+	@scripts/setup-test.sh promtool
+	scripts/package-image.sh build
+	scripts/package-image.sh examples
 
 .PHONY: test-spring
 test-spring: $(if $(KLAMM_BIN),,dist/klamm) ## The jars with Spring Boot 3.3 to 4, in Maven and in Gradle 8 or newer. BOOT_VERSIONS="3.5.16"

@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 . scripts/conda.sh
 
 EXCLUSIONS=.ci/lint-exclusions.txt
-TESTS='^(integration|protocol-tests)/|/test/'
+TESTS='^(integration|protocol-tests)/|/test/|\.test\.js$'
 # Scripts that need Debian's tools or perf.
 LINUX_ONLY='^scripts/(package-debian|package-image|flame)\.sh$'
 CACHE="${KLAMM_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/klamm}/lint"
@@ -193,5 +193,5 @@ check gofmt < <(named '\.go$')
 check govet < <(named '\.go$')
 check javac < <(named '\.java$')
 check cc < <(named '\.c$')
-check actionlint < <(named '^\.github/workflows/.*\.ya?ml$')
+check actionlint < <(named '(^|/)\.github/workflows/.*\.ya?ml$')
 [ "${#failed[@]}" = 0 ] || fail "failed: ${failed[*]}"

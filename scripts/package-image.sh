@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# package-image.sh build|lint|test   The container image as a tar file, made without a container engine; see package-common.sh.
+# package-image.sh build|lint|test|examples   The container image as a tar file, made without a container engine; see package-common.sh.
 # Two layers: a shell with the usual tools (Debian's static busybox and bash) and CA certificates; and klamm.
+#   examples   runs the Compose files of examples/ with the built image. It needs root.
 . "$(dirname "$0")/package-common.sh"
+. scripts/example.sh
 . scripts/conda.sh
 
 MANUAL="$PWD/docs/start/image.md"
@@ -114,9 +116,9 @@ test_package() {
   test_frameworks
 }
 
-# Compose and Testcontainers take podman for Docker.
+# serve_docker_api [WRAPPER…]: Compose and Testcontainers take podman for Docker.
 serve_docker_api() {
-  podman system service --time 0 "unix://$WORK/socket" 2>"$WORK/service.log" &
+  "$@" podman system service --time 0 "unix://$WORK/socket" 2>"$WORK/service.log" &
   service=$!
   export DOCKER_HOST="unix://$WORK/socket" TESTCONTAINERS_RYUK_DISABLED=true
   export TESTCONTAINERS_HOST_OVERRIDE=localhost TESTCONTAINERS_CONNECTION_MODE=docker_host
@@ -324,4 +326,79 @@ wait_for_start() {
   fail "the container was not ready after $attempt attempts: $(podman logs --tail 5 "$container" 2>&1)"
 }
 
-main "$@"
+# The examples publish fixed ports, so their engine has a network namespace of its own.
+test_examples() {
+  need_podman
+  need kcat kcat
+  service="" checker=""
+  export COMPOSE_PROJECT_NAME="klamm-test-$$" COMPOSE_PROGRESS=quiet
+  clean_up() {
+    [ -z "$checker" ] || kill "$checker"
+    [ -n "$service" ] || return 0
+    docker-compose down --volumes --timeout 0 || true
+    podman rmi --ignore localhost/klamm-test-prometheus >/dev/null || true
+    kill "$service"
+  }
+  podman load --quiet --input "$DIST/klamm-image.tar"
+  import_prometheus
+  serve_docker_api unshare --net
+  on_host ip link set lo up
+  run_health_checks >/dev/null 2>&1 &
+  checker=$!
+  mkdir "$WORK/bin"
+  printf '%s\n' '#!/bin/sh' 'shift' 'exec timeout 300 docker-compose "$@"' >"$WORK/bin/docker"
+  chmod +x "$WORK/bin/docker"
+  PATH="$WORK/bin:$PATH"
+  test_compose_single
+  test_compose_cluster
+}
+
+on_host() { nsenter --target "$service" --net timeout 60 "$@"; }
+
+# prints TEXT COMMAND…
+prints() { "${@:2}" | grep -F "$1" >/dev/null || { echo "no '$1' from ${*:2}" >&2 && return 1; }; }
+
+# Does what podman leaves to systemd.
+run_health_checks() {
+  while sleep 2; do
+    podman ps --quiet --filter "name=$COMPOSE_PROJECT_NAME" --filter health=starting | xargs -r -n 1 podman healthcheck run || true
+  done
+}
+
+import_prometheus() {
+  local program
+  program="$(command -v prometheus)" || fail "prometheus is missing: run 'make test-compose', which installs it."
+  install -D "$program" "$WORK/prometheus/prometheus"
+  { ldd "$program" || true; } | sed -n 's|.*\s\(/[^ ]*\) (0x.*|\1|p' | xargs -r cp --parents --target-directory "$WORK/prometheus"
+  tar -c -C "$WORK/prometheus" . | podman import --quiet - localhost/klamm-test-prometheus
+}
+
+test_compose_single() {
+  run_example compose-single
+  cd "$WORK/examples/compose-single"
+  eventually prints apples docker compose logs app
+  docker compose down
+  docker compose up --wait
+  prints apples on_host kcat -b localhost:9092 -C -e -q -t orders
+  prints '[]' on_host curl -fsS http://localhost:8081/subjects
+  prints orders on_host curl -fsS http://localhost:9404/topics
+  docker compose down --volumes
+  echo "compose-single passes"
+}
+
+has_series() { prints '"value"' on_host curl -fsS http://localhost:9090/api/v1/query --data-urlencode "query=$1"; }
+
+test_compose_cluster() {
+  local port
+  export COMPOSE_FILE="compose.yaml:$TESTS/monitoring.yaml"
+  prints apples run_example compose-cluster
+  cd "$WORK/examples/compose-cluster"
+  eventually has_series 'ALERTS{alertname="KlammDown", instance="kafka3:9404"}'
+  docker compose start kafka3
+  eventually has_series 'sum(up) == 3 and sum(kafka_topic_partition_in_sync_replica{topic="orders"}) == 9'
+  for port in 9192 9292 9392; do prints apples on_host kcat -b "localhost:$port" -C -e -q -t orders; done
+  prints orders on_host curl -fsS http://localhost:9404/topics
+  echo "compose-cluster passes"
+}
+
+if [ "${1:-}" = examples ]; then test_examples; else main "$@"; fi

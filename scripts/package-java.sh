@@ -2,6 +2,7 @@
 # package-java.sh build|lint|test|matrix   The jars klamm and klamm-spring; see package-common.sh. Warnings of the compiler are errors.
 #   matrix   runs the tests with each supported Spring Boot, in Maven and Gradle. It needs Gradle 8 or newer, and takes some minutes.
 . "$(dirname "$0")/package-common.sh"
+. scripts/example.sh
 
 need mvn maven default-jdk-headless
 maven() { mvn --batch-mode --quiet --no-transfer-progress "$@"; }
@@ -58,6 +59,9 @@ test_package() {
   maven_test "$WORK"
   python3 -B integration/lab/examples.py java "$WORK/src/test/java/ExampleTest.java" \
     mvn --batch-mode --no-transfer-progress -f "$WORK" -Dklamm.version="$TEST_VERSION" -Dtest='ExampleTest,PaymentsTest' test
+  grep -qF "<klamm.version>$VERSION<" examples/spring-boot/pom.xml || fail "examples/spring-boot does not use version $VERSION."
+  copy_example spring-boot
+  maven_test "$WORK/examples/spring-boot" -DargLine=-XX:TieredStopAtLevel=1
 }
 
 matrix() {

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # package-node.sh build|lint|test   The npm packages: `klamm`, and one with the program for each platform; see package-common.sh.
 . "$(dirname "$0")/package-common.sh"
+. scripts/example.sh
 
 need npm nodejs npm
 dependencies() { (cd packages/node && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error >/dev/null); }
@@ -48,6 +49,7 @@ test_package() {
   (cd test/commonjs && ../../node_modules/.bin/jest)
   check_types
   python3 -B "$OLDPWD/integration/lab/examples.py" js example.js node example.js
+  run_example nodejs
 }
 
 main "$@"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # package-python.sh build|lint|test   The wheel; see package-common.sh.
 . "$(dirname "$0")/package-common.sh"
+. scripts/example.sh
 
 # wheels: prints the wheels for this platform
 wheels() {
@@ -31,6 +32,7 @@ test_package() {
   ls "$WORK"/venv/lib/*/site-packages/klamm-*.dist-info/licenses/{LICENSE,THIRD-PARTY-NOTICES} >/dev/null
   cp -r packages/python/tests "$WORK/tests"
   (cd "$WORK/tests" && klamm --version && pytest -q -p no:cacheprovider .)
+  run_example pytest
 }
 
 main "$@"

@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from pages import blocks
+from pages import ROOT, blocks
 
 MANUAL = "docs/develop/lab.md"
 PYTHON, NODE, JAVA = (f"packages/{language}/README.md" for language in ("python", "node", "java"))
@@ -22,7 +22,7 @@ PYTHON, NODE, JAVA = (f"packages/{language}/README.md" for language in ("python"
 
 @dataclass(frozen=True)
 class Example:
-    """The code block of a page that contains `mark`."""
+    """The code block of a page that contains `mark`, or a whole file of examples/."""
 
     page: str
     language: str
@@ -35,6 +35,8 @@ class Example:
     frame: str = "$"
 
     def block(self) -> str:
+        if self.page.startswith("examples/"):
+            return (ROOT / self.page).read_text(encoding="utf-8")
         (found,) = [one.text for one in blocks(self.page) if one.language == self.language and self.mark in one.text]
         return found
 
@@ -108,19 +110,18 @@ EXAMPLES = [
     ),
     Example(MANUAL, "java", "PaymentsTest", {'"1h"': '"1s"'}, "Expected .*ProducerFencedException", JAVA_IMPORTS + "$"),
     Example(
-        MANUAL,
+        "examples/nodejs/orders.test.js",
         "js",
         "are the only order",
         {"beforeEach(() => cluster.reset())": "", "1 record')": "1 record', 100)"},
         "topic orders has 2 records",
     ),
     Example(
-        MANUAL,
+        "examples/go/billing_test.go",
         "go",
-        "TestBillingReadsAllOrders",
-        {"client.CommitUncommittedOffsets(t.Context())": "", "kafka.Wait(": "kafka.WaitWithin(1e8, "},
+        "TestBillingResumesAtItsCommittedOffset",
+        {", orders...": "", "kafka.Wait(": "kafka.WaitWithin(1e8, "},
         "group billing lags by 1 in orders-0",
-        "package orders\n$",
     ),
     Example(PYTHON, "python", "klamm.Broker", {"orders:3": "orders:0"}, "BrokerError", "$\ndef test_ran(): pass"),
     Example(PYTHON, "python", "test_an_order_is_stored", {'"orders", "apples"': '"orders", "pears"'}, "E .*b'pears'"),

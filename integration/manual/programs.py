@@ -14,6 +14,7 @@ KLAMM = Path(os.environ["KLAMM_BIN"])
 SHARED_CACHE = Path(os.environ["KLAMM_CACHE"])
 CACHE = Path(os.environ["KLAMM_MANUAL_CACHE"])
 PEER = ROOT / "integration/peer"
+OFFLINE_PIP = {"PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(CACHE / "wheels")}
 JARS = f"{CACHE}/jars/*"
 JAVA = "java -XX:+UseSerialGC -XX:TieredStopAtLevel=1"
 VERSION = re.findall(r'^version = "(.*)"', (ROOT / "Cargo.toml").read_text(encoding="utf-8"), re.MULTILINE)[0]

@@ -70,21 +70,6 @@ def test_the_options_of_docker_run_start_klamm(machine: Machine) -> None:
     assert topics == [{}, {"orders": 3}]
 
 
-def test_the_step_of_the_action_starts_klamm(machine: Machine) -> None:
-    step = yaml.safe_load(find("packages/action").text)["steps"][0]
-    directory = ROOT / re.findall(r"OWNER/klamm/(.*)@", step["uses"])[0]
-    action = yaml.safe_load((directory / "action.yml").read_text(encoding="utf-8"))
-    assert set(step["with"]) <= set(action["inputs"])
-    inputs = {name: one["default"] for name, one in action["inputs"].items()} | step["with"] | {"program": "klamm"}
-    (start,) = action["runs"]["steps"]
-    for variable, value in start["env"].items():
-        machine.environment[variable] = re.sub(r"\$\{\{ inputs\.(\w+) }}", lambda found: inputs[found[1]], value)
-    machine.environment |= {"GITHUB_ACTION_PATH": str(directory), "GITHUB_OUTPUT": "output", "RUNNER_TEMP": "."}
-    # The broker outlives the step, and ends with the process group of this shell.
-    machine.serve(f"{start['run']}; sleep infinity")
-    assert Client(machine).topics() == {"orders": 3}
-
-
 def test_the_secrets_are_those_of_the_chart() -> None:
     values = yaml.safe_load(read("packages/helm/secured.yaml"))
     created = {

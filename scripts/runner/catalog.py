@@ -7,6 +7,7 @@ import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -28,6 +29,7 @@ SUITES = {
     "released": "scripts/test-released.sh",
     "packages": "make test-packages-debug",
     "static_packages": "env -u KLAMM_BIN make test-packages",
+    "compose": "env -u KLAMM_BIN make test-compose",
     "kubernetes": "env -u KLAMM_BIN make test-kubernetes",
 }
 
@@ -37,15 +39,18 @@ RUN_BY = {
     "suite::runner": ["scripts/runner/test_*.py"],
     "suite::schemas": ["integration/schemas/test_*.py"],
     "suite::console": ["integration/console/*.py"],
-    "suite::manual": ["integration/manual/*.py"],
+    "suite::manual": ["integration/manual/*.py", "examples/github-workflow/*"],
     "suite::release": [f"integration/release/test_{part}.py" for part in ("action", "release", "wheel")],
     "suite::rehearsal": ["integration/release/rehearsal/*"],
-    "suite::packages": ["packages/python/tests/*", "packages/node/test/*", "packages/java/test/*"],
+    "suite::packages": [
+        *("packages/python/tests/*", "packages/node/test/*", "packages/java/test/*"),
+        *("examples/pytest/*", "examples/nodejs/*", "examples/spring-boot/*"),
+    ],
     "suite::static_packages": [f"integration/release/test_chart{part}.py" for part in ("", "_pods", "_upgrades")],
     "suite::kubernetes": ["integration/kubernetes/*.py"],
     "it::lab::tests_break_their_own_clusters": ["integration/lab/test_*.py"],
     "it::helpers::no_helper_overrides_or_drops_a_setting": ["integration/helpers/test_*.py"],
-    "it::lab::the_go_module_does_the_same": ["packages/go/*"],
+    "it::lab::the_go_module_does_the_same": ["packages/go/*", "examples/go/*"],
 }
 # Ways to skip a test in pytest and unittest, Go, JUnit and node:test.
 SKIPS = (
@@ -85,11 +90,22 @@ def tests_in(binary: str, executable: str, directory: Path) -> Iterator[Test]:
         yield Test(f"{binary}::{path}", command, directory, line in ignored)
 
 
+def link_options(messages: list[dict[str, Any]]) -> Iterator[str]:
+    """Options with which rustc links a program to the klamm library that Cargo's messages report."""
+    for message in messages:
+        yield from (f"-L{path}" for path in message.get("linked_paths", []))
+        for file in map(Path, message.get("filenames", [])):
+            if file.match("deps/libklamm-*.rlib"):
+                yield from (f"--extern=klamm={file}", f"-Ldependency={file.parent}")
+
+
 def build() -> tuple[Path, list[Test]]:
     """Returns the klamm binary and all tests, compiled if they are out of date."""
     tests = [Test(f"suite::{name}", tuple(command.split())) for name, command in SUITES.items()]
     programs = {}
-    for message in map(json.loads, output_of(*BUILD, "--quiet", "--message-format=json-render-diagnostics")):
+    messages = list(map(json.loads, output_of(*BUILD, "--quiet", "--message-format=json-render-diagnostics")))
+    tests.append(Test("suite::rust_example", ("scripts/test-rust-example.sh", *link_options(messages))))
+    for message in messages:
         if executable := message.get("executable"):
             name = message["target"]["name"]
             if message["profile"]["test"]:

@@ -1,0 +1,27 @@
+name: Test
+on: [push, pull_request]
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.12"
+      # The broker is ready when this step ends, and stops with the job.
+      - id: kafka
+        uses: OWNER/klamm/packages/action@v0.1.0
+        with:
+          topics: "orders:3"
+      - run: pip install confluent-kafka==2.16.2 pytest==9.2.0
+      - run: pytest
+        env:
+          BOOTSTRAP_SERVERS: ${{ steps.kafka.outputs.bootstrap-servers }}
+      - name: Show the broker's log
+        if: failure() && steps.kafka.outcome == 'success'
+        run: cat "$LOG"
+        env:
+          LOG: ${{ steps.kafka.outputs.log }}
