@@ -59,6 +59,12 @@ def test_ephemeral(machine: Machine, examples: list[Example]) -> None:
     assert not [*machine.path("/tmp").iterdir(), *machine.home.iterdir()]
 
 
+@runs("testing/release")
+def test_an_earlier_release(machine: Machine, examples: list[Example]) -> None:
+    machine.serve(examples[0])
+    assert "Produce(0): 0 to 11" in Client(machine).tool("broker-api-versions")
+
+
 @runs("clients/kcat", "tools/formatter")
 def test_kcat(machine: Machine, examples: list[Example]) -> None:
     kcat, formatter = examples
@@ -73,6 +79,13 @@ def test_kcat(machine: Machine, examples: list[Example]) -> None:
     assert "v" in consumer.output().splitlines()
     assert machine.run(offsets) == "t [0] offset 1\n"
     assert re.search(r'"group":"my-group","topic":"t".*"offset":1\b', machine.run(formatter))
+
+
+@runs("clients/check")
+def test_check(machine: Machine, examples: list[Example]) -> None:
+    machine.serve()
+    command, output = examples[0].parts
+    output.compare(machine.run(command))
 
 
 @runs("clients/java")

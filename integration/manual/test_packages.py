@@ -71,9 +71,9 @@ def assert_serves(machine: Machine, command: Text) -> None:
     broker.interrupt()
 
 
-@runs("packages/pip", "packages/python")
+@runs("packages/pip", "packages/python", "testing/helper", "testing/addresses")
 def test_python(machine: Machine, examples: list[Example]) -> None:
-    commands, snippet = examples
+    commands, snippet, helper, addresses = examples
     install, serve, serve_without_installing = commands.parts
     copy_package(machine, "python")
     build = f"import backend; backend.build_wheel('{machine.path('dist')}')"
@@ -85,6 +85,7 @@ def test_python(machine: Machine, examples: list[Example]) -> None:
     assert_serves(machine, serve)
     machine.environment |= APPLICATION
     assert re.fullmatch(r"127\.0\.0\.1:\d+\n", machine.run("python", snippet.use()))
+    addresses.compare(machine.run("python", helper.use()), r":\d+")
 
 
 @runs("README/pip", "README/fixture")
