@@ -5,11 +5,12 @@
 use std::fs;
 use std::process::Command;
 
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use integration::cluster::{Cluster, Kind, Layout, Voters};
 use integration::wire::Connection;
 use integration::{Output, binary, http};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::{FetchRequest, TopicName};
+use kafka_protocol::messages::{FetchRequest, RemoveRaftVoterRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
 const TOPIC: &str = "seen";
@@ -204,6 +205,26 @@ fn given(cluster: &Cluster, node: i32) -> Option<u64> {
     let name = format!("kafka_server_brokertopicmetrics_bytesout_total{{topic=\"{NEAR}\"}} ");
     let value = metrics.body.lines().find_map(|line| line.strip_prefix(&name));
     Some(value.map_or(0, |value| value.parse().expect("a number")))
+}
+
+#[test]
+fn the_forwarded_removal_of_the_active_controller_reports_its_success() {
+    let mut cluster = Cluster::start(Layout::three(Kind::under_test(), Voters::Initial).quick());
+    for round in 0..2 {
+        // A new leader changes no voter before its first commit.
+        cluster.routes().create_topic(&format!("round-{round}"), 1, 1, &[]);
+        let leader = cluster.controller();
+        let directory =
+            BASE64_URL_SAFE_NO_PAD.decode(cluster.node(leader).chosen_directory_id()).expect("base64");
+        let request = RemoveRaftVoterRequest::default()
+            .with_cluster_id(None)
+            .with_voter_id(leader)
+            .with_voter_directory_id(directory.try_into().expect("a UUID"));
+        let mut other = Connection::open(&cluster.node(leader % 3 + 1).address()).expect("the node serves");
+        let response = other.call(0, &request).expect("the node answers");
+        assert_eq!(response.error_code, 0, "{response:?}");
+        cluster.until("another controller", |cluster| (cluster.controller() != leader).then_some(()));
+    }
 }
 
 #[test]

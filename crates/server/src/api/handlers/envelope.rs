@@ -23,7 +23,7 @@ use crate::node::cluster::client_principal::Principal;
 use klamm_base::error::ErrorCode;
 use klamm_config::listener::ListenerKind;
 use klamm_protocol::header::RequestHeader;
-use klamm_protocol::messages::EnvelopeRequest;
+use klamm_protocol::messages::{EnvelopeRequest, RemoveRaftVoterRequest, Request as _};
 use klamm_security::acl::Operation;
 
 pub(in crate::api) fn begin(
@@ -74,8 +74,8 @@ async fn answer(context: Context, envelope: EnvelopeRequest) -> Result<Bytes, Er
         throttle(&broker, &connection, metered, (api, version), Some(response));
     }
     // A controller that lost its leadership responds with NOT_CONTROLLER, which is for the broker and not for the
-    // client.
-    if metadata.active_epoch() != Some(epoch) {
+    // client. But one that has removed its own voter resigns on success, and the repeated request would fail.
+    if metadata.active_epoch() != Some(epoch) && api.key != RemoveRaftVoterRequest::KEY {
         return Err(ErrorCode::NotController);
     }
     match answered {
