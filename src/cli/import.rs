@@ -8,9 +8,10 @@ use clap::{Arg, ArgMatches, value_parser};
 use tokio_util::sync::CancellationToken;
 
 use super::{Environment, Settings};
-use klamm_config::cluster::Controllers;
+use klamm_base::clock::Clock;
+use klamm_config::cluster::{Controllers, is_localhost};
 use klamm_import::startup::{self, Request, VARIABLE};
-use klamm_import::{ImportError, Imported};
+use klamm_import::{ImportError, Imported, first_start};
 
 pub(super) const COMMAND: &str = "import";
 const DIRECTORIES: &str = "directories";
@@ -101,7 +102,10 @@ impl KafkaDirectories {
             return Err(format!("{VARIABLE} needs a data directory: remove it, or --ephemeral").into());
         }
         if !settings.ephemeral {
-            match startup::prepare(&settings.data_dir, &self.0, &request, &mut || stopping.is_cancelled()) {
+            let may_create = settings.broker.is_enabled(startup::AUTO_CREATE);
+            match startup::prepare(&settings.data_dir, &self.0, &request, may_create, &mut || {
+                stopping.is_cancelled()
+            }) {
                 Err(ImportError::Stopped) => return Ok(false),
                 prepared => settings.data_dir = prepared?,
             }
@@ -111,6 +115,18 @@ impl KafkaDirectories {
 }
 
 impl Settings {
+    /// Checks that the first start after an import has the settings that protected Kafka's data.
+    pub(super) fn check_imported_settings(&self) -> Result<(), ImportError> {
+        if self.ephemeral {
+            return Ok(());
+        }
+        let is_local = self.listeners.iter().all(|listener| is_localhost(&listener.host));
+        for warning in first_start::check(&self.data_dir, &self.broker, is_local, Clock::system().now_ms())? {
+            klamm_base::warn!("{warning}");
+        }
+        Ok(())
+    }
+
     /// Lets the only voter of an imported static quorum start without `controller.quorum.voters`.
     ///
     /// # Errors

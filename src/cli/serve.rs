@@ -60,6 +60,7 @@ pub(super) fn serve(
         return Ok(());
     }
     settings.adopt_imported_quorum()?;
+    settings.check_imported_settings()?;
     let is_registry_implied =
         offers_registry && !options.node.has_schema_registry_on_demand(environment, false);
     let (clients, listeners, has_lab) = (settings.clients.take(), settings.listeners.clone(), settings.lab);

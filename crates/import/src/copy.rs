@@ -15,7 +15,7 @@ use crate::segment::is_preallocated;
 use crate::source::{Source, metadata_end};
 use crate::target::{Origin, Target};
 use crate::warnings::Warnings;
-use crate::{Interrupt, megabytes};
+use crate::{Interrupt, first_start, megabytes};
 use klamm_base::clock::Clock;
 use klamm_base::error::StorageError;
 use klamm_base::types::Offset;
@@ -65,7 +65,10 @@ pub(crate) fn run(
         reported: Instant::now(),
         warnings: Warnings::open(store.directory())?,
     };
-    let copied = copier.copy_all(plan, &sizes).and_then(|()| copy_node_state(source, &plan.metadata, &store));
+    let copied = copier
+        .copy_all(plan, &sizes)
+        .and_then(|()| first_start::record(plan, &copier.logs))
+        .and_then(|()| copy_node_state(source, &plan.metadata, &store));
     let closed = store.close();
     copied?;
     closed?;

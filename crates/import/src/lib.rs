@@ -8,10 +8,11 @@
 //! - `segment`: batches of a segment file; `scan`: batches of a log, with the rules of Kafka's recovery;
 //! - `metadata`: the metadata log; `plan`: the logs to copy, and the replicas that are missing;
 //! - `target`: the data directory, which appears when it is complete; `copy`: writes the logs; `warnings`: what was amiss;
-//! - [`startup`]: checks and the import before a broker starts.
+//! - [`startup`]: checks and the import before a broker starts; [`first_start`]: checks of its configuration.
 
 mod copy;
 mod error;
+pub mod first_start;
 mod log_files;
 mod metadata;
 mod plan;

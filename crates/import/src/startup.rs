@@ -14,6 +14,8 @@ use klamm_quorum::offline::OfflineLog;
 
 /// Variable that requests an import.
 pub const VARIABLE: &str = "KLAMM_IMPORT";
+/// Key whose value `false` says that an empty data directory is a missing volume.
+pub const AUTO_CREATE: &str = "klamm.cluster.auto.create";
 
 /// Value of [`VARIABLE`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +50,7 @@ fn holds_kafka(directory: &Path) -> Result<bool, ImportError> {
 }
 
 /// Imports if that is requested and not done, and returns the directory with klamm's files: `data` or a subdirectory.
-/// `configured` are the directories that Kafka would use with the same configuration.
+/// `configured` are the directories that Kafka would use with the same configuration. `may_create` is [`AUTO_CREATE`].
 ///
 /// # Errors
 /// Those of [`import`]; also when `data` holds Kafka's data or an unfinished import, and no import is requested.
@@ -56,6 +58,7 @@ pub fn prepare(
     data: &Path,
     configured: &[PathBuf],
     request: &Request,
+    may_create: bool,
     interrupt: Interrupt<'_>,
 ) -> Result<PathBuf, ImportError> {
     if data.ends_with(UNFINISHED) || data.ends_with(COPIED) {
@@ -80,6 +83,9 @@ pub fn prepare(
             candidates.extend_from_slice(directories);
         }
         check_kafka_unchanged(&origin, &directory, &candidates)?;
+        if let Some(warning) = leftover(data, configured, request) {
+            warn!("{warning}");
+        }
         return Ok(directory);
     }
     let sources = match request {
@@ -88,6 +94,14 @@ pub fn prepare(
         Request::Configured | Request::Nothing => Vec::new(),
     };
     if !sources.is_empty() {
+        if !may_create && !exists(&meta_properties::store_path(&directory))? {
+            return Err(refused(format!(
+                "{} holds no data of klamm, and {AUTO_CREATE} is false: mount this node's volume and remove {VARIABLE}, \
+                 as Kafka's files may be outdated. For the first import, run klamm import, or start once with \
+                 {AUTO_CREATE}=true",
+                data.display()
+            )));
+        }
         let imported = import(&sources, data, interrupt)?;
         info!("{imported}");
         return Ok(imported.directory);
@@ -99,6 +113,24 @@ pub fn prepare(
         warn!(data = %data.display(), "{warning}");
     }
     Ok(directory)
+}
+
+/// Returns a warning if the loss of an imported data directory would repeat the import. It is no error, as tests import
+/// the same files for every run.
+pub(crate) fn leftover(data: &Path, configured: &[PathBuf], request: &Request) -> Option<String> {
+    let sources = match request {
+        Request::Nothing => return None,
+        Request::Configured => configured,
+        Request::From(directories) => directories,
+    };
+    let outlasts = |kafka: &PathBuf| !kafka.starts_with(data) && holds_kafka(kafka).unwrap_or(false);
+    (!sources.is_empty() && sources.iter().all(outlasts)).then(|| {
+        format!(
+            "the import is complete, so remove {VARIABLE}: a start without the volume of {} would try to import Kafka's \
+             outdated files again",
+            data.display()
+        )
+    })
 }
 
 /// Returns a warning if a start on a new data directory was probably meant to have Kafka's data.

@@ -89,6 +89,8 @@ pub struct Kafka {
     /// Records of the metadata log, from offset 1 on.
     pub records: Vec<Record>,
     pub voters: Vec<i32>,
+    /// Timestamp of the metadata records.
+    pub stopped_ms: i64,
 }
 
 impl Kafka {
@@ -118,7 +120,7 @@ impl Kafka {
                 ..Default::default()
             })
         }));
-        let kafka = Self { root, directories, records, voters: replicas.to_owned() };
+        let kafka = Self { root, directories, records, voters: replicas.to_owned(), stopped_ms: 1 };
         for index in 0..disks {
             let id = kafka_id(disk(index));
             let properties =
@@ -152,7 +154,7 @@ impl Kafka {
         let first = batch(0).control().record(1, Some(&key), Some(&value)).build();
         let records = (1..)
             .zip(&self.records)
-            .map(|(at, record)| batch(at).record(1, None, Some(&encode(record))).build());
+            .map(|(at, record)| batch(at).record(self.stopped_ms, None, Some(&encode(record))).build());
         std::iter::once(first).chain(records).collect()
     }
 

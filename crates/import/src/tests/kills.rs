@@ -59,7 +59,7 @@ fn a_killed_import_is_not_served_and_continues_to_the_same_result() {
     assert!(last > 18, "{last} points");
     for (point, data) in killed.iter().enumerate() {
         if point < last {
-            let error = prepare(data, &[], &Request::Nothing, &mut || false).unwrap_err();
+            let error = prepare(data, &[], &Request::Nothing, true, &mut || false).unwrap_err();
             assert!(error.to_string().contains("unfinished import"), "{point}: {error}");
             assert!(Store::open(data, &StoreOptions { node_id: 1, cluster_id: None }).is_err(), "{point}");
         }
@@ -106,7 +106,7 @@ fn an_import_fails_if_kafka_starts_meanwhile() {
     };
     let error = import(&kafka.directories, &data, &mut start).unwrap_err();
     assert!(error.to_string().contains("changed during the import"), "{error}");
-    assert!(prepare(&data, &[], &Request::Nothing, &mut || false).is_err());
+    assert!(prepare(&data, &[], &Request::Nothing, true, &mut || false).is_err());
 }
 
 #[test]
@@ -126,8 +126,8 @@ fn an_unfinished_import_beside_kafka_is_not_served() {
     let kafka = node();
     let data = &kafka.directories[0];
     stop(&kafka, data, 9);
-    let error = prepare(data, &[], &Request::Nothing, &mut || false).unwrap_err();
+    let error = prepare(data, &[], &Request::Nothing, true, &mut || false).unwrap_err();
     assert!(error.to_string().contains("unfinished import"), "{error}");
-    let directory = prepare(data, &kafka.directories, &Request::Configured, &mut || false).unwrap();
+    let directory = prepare(data, &kafka.directories, &Request::Configured, true, &mut || false).unwrap();
     assert_eq!(Klamm::open(&directory).offsets(), [1, 2, 6, 11]);
 }

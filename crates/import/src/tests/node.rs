@@ -16,7 +16,7 @@ use klamm_quorum::offline::OfflineLog;
 use klamm_storage::{Key, Store};
 
 fn start(data: &Path, configured: &[PathBuf], request: &Request) -> Result<PathBuf, String> {
-    prepare(data, configured, request, &mut || false).map_err(|error| error.to_string())
+    prepare(data, configured, request, true, &mut || false).map_err(|error| error.to_string())
 }
 
 #[test]

@@ -1,0 +1,139 @@
+//! Compares the configuration of the first start with what the imported data shows of Kafka's, which is not in its
+//! directories.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::{At as _, ImportError, refused};
+use crate::plan::{LogPlan, Plan};
+use crate::text;
+use klamm_base::process::private;
+use klamm_base::types::{TimestampMs, datetime};
+use klamm_config::topic::broker_synonyms;
+use klamm_config::{BrokerConfig, TopicConfig};
+use klamm_log::LogManager;
+use klamm_metadata::{ConfigResource, Image};
+
+/// Exists from the import until a start has passed the check.
+const FILE: &str = "imported-unchecked.json";
+/// Far longer than Kafka takes to delete an expired segment, and than the downtime of a migration.
+const MARGIN_MS: i64 = 86_400_000;
+const RETENTION: &str = "retention.ms";
+const AUTHORIZER: &str = "authorizer.class.name";
+
+#[derive(Serialize, Deserialize)]
+struct Evidence {
+    /// Time of Kafka's last metadata record. A running controller writes two per second.
+    stopped_ms: TimestampMs,
+    acls: usize,
+    /// Topics without a retention of their own, of which Kafka kept records beyond the default.
+    kept: Vec<String>,
+    /// True if such a segment file is that old too. Otherwise it may just have been written, with old timestamps.
+    is_kept_for_certain: bool,
+}
+
+fn sets_retention(has: impl Fn(&str) -> bool) -> bool {
+    broker_synonyms(RETENTION).iter().any(|(key, _)| has(key))
+}
+
+/// True if the metadata leaves the retention of a topic to the configuration file.
+fn inherits_retention(image: &Image, broker: &ConfigResource, topic: &str) -> bool {
+    let value = |resource: &ConfigResource, key: &str| image.config(resource)?.get(key);
+    let default = |key: &str| value(broker, key).or_else(|| value(&ConfigResource::cluster(), key));
+    let topic = ConfigResource::topic(topic);
+    let policy = value(&topic, "cleanup.policy").or_else(|| default("log.cleanup.policy"));
+    policy.is_none_or(|policy| policy.contains("delete"))
+        && value(&topic, RETENTION).is_none()
+        && !sets_retention(|key| default(key).is_some())
+}
+
+/// Records the evidence of the copied logs.
+pub(crate) fn record(plan: &Plan, logs: &LogManager) -> Result<(), ImportError> {
+    let segments = |plan: &LogPlan| {
+        let log = logs.get(plan.topic_id, plan.name.1);
+        log.into_iter().flat_map(|log| log.tier_state().segments).filter(|segment| segment.bytes > 0)
+    };
+    let (image, metadata) = (&plan.metadata.image, &plan.metadata.log);
+    let last = segments(metadata).map(|segment| segment.largest_timestamp).max();
+    // The log may end with its snapshot.
+    let stopped_ms = last.or(metadata.files.segments.last().map(|file| file.modified_ms)).unwrap_or(0);
+    let limit_ms = stopped_ms - TopicConfig::default().retention_ms - MARGIN_MS;
+    let acls = image.security.acls().iter().count();
+    let mut evidence = Evidence { stopped_ms, acls, kept: Vec::new(), is_kept_for_certain: false };
+    let broker = ConfigResource::broker(logs.store().properties().node_id);
+    for log in &plan.partitions {
+        if image.topics.by_id(log.topic_id).is_some()
+            && inherits_retention(image, &broker, &log.name.0)
+            && let Some(first) = segments(log).next().filter(|first| first.largest_timestamp < limit_ms)
+        {
+            evidence.kept.push(log.name.0.clone());
+            evidence.is_kept_for_certain |= first.modified_ms < limit_ms;
+        }
+    }
+    evidence.kept.dedup();
+    let (path, json) = (logs.store().directory().join(FILE), serde_json::to_vec(&evidence));
+    json.map_err(io::Error::other).and_then(|json| private::replace_file(&path, &json)).at(&path)
+}
+
+/// Checks the first start after an import, and returns warnings. `is_local` is true if only this machine can connect.
+///
+/// # Errors
+/// The configuration is provably not Kafka's, and would delete records or expose them.
+pub fn check(
+    directory: &Path,
+    config: &BrokerConfig,
+    is_local: bool,
+    now_ms: TimestampMs,
+) -> Result<Vec<String>, ImportError> {
+    let path = directory.join(FILE);
+    let parse = |text: &str| serde_json::from_str(text).map_err(|error| error.to_string());
+    let Some(Evidence { stopped_ms, acls, kept, is_kept_for_certain }) =
+        text::read(&path, parse, "delete it")?
+    else {
+        return Ok(Vec::new());
+    };
+    let has = |key: &str| config.layers.statics.contains_key(key);
+    // Kafka does not start without this key.
+    let may_be_kafkas = has("process.roles");
+    let (mut refusals, mut warnings) = (Vec::new(), Vec::new());
+    let mut report = |is_refused: bool, problem: String| {
+        if is_refused { refusals.push(problem) } else { warnings.push(problem) }
+    };
+    if !sets_retention(has) && TopicConfig::resolve(&BTreeMap::new(), config).deletes() {
+        let fix = "start klamm with Kafka's server.properties, or set log.retention.hours (-1 keeps all records, and 168 \
+                   is the default)";
+        if let Some(topic) = kept.first() {
+            let problem = format!(
+                "the default retention of 7 days deletes records that Apache Kafka kept, in {} topic(s) such as \
+                 {topic}: {fix}",
+                kept.len()
+            );
+            report(is_kept_for_certain || !may_be_kafkas, problem);
+        } else if !may_be_kafkas {
+            report(false, format!("imported topics without retention.ms now keep records for 7 days: {fix}"));
+        }
+    }
+    if acls > 0 && !has(AUTHORIZER) {
+        let problem = format!(
+            "no authorizer enforces the {acls} imported ACL(s): start klamm with Kafka's server.properties, or allow \
+             everything with --override {AUTHORIZER}="
+        );
+        report(!may_be_kafkas && !is_local, problem);
+    }
+    if (1..now_ms - MARGIN_MS).contains(&stopped_ms) {
+        let problem = format!(
+            "this is the first start on a copy of a Kafka node that stopped at {}. If klamm has run in its place since, \
+             the copy is outdated: stop klamm, and mount its volume or replace the node",
+            datetime::format_iso(stopped_ms)
+        );
+        report(false, problem);
+    }
+    if !refusals.is_empty() {
+        return Err(refused(refusals.join(". Also, ")));
+    }
+    fs::remove_file(&path).at(&path)?;
+    Ok(warnings)
+}
