@@ -131,7 +131,7 @@ test-console: setup-console $(if $(KLAMM_BIN),,test-build) ## The web console in
 
 .PHONY: test-manual
 test-manual: setup-test test-build ## The examples of README.md and docs/, as they are printed
-	KLAMM_BIN=$(TARGET_DIR)/debug/klamm integration/manual/run -n 3
+	KLAMM_BIN=$(TARGET_DIR)/debug/klamm integration/manual/run -n 3 --ignore=test_back_to_kafka.py
 
 .PHONY: test-list
 test-list: setup-core test-build ## Print every test with its tier

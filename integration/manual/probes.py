@@ -104,9 +104,3 @@ def voters(description: str) -> dict[int, str]:
     """The directory id of each voter in the output of `describe --replication`."""
     rows = re.findall(r"^(\d+)\s+(\S+).*(?:Leader|Follower)\s*$", description, re.MULTILINE)
     return {int(node): directory for node, directory in rows}
-
-
-def is_completed(verification: str) -> bool:
-    """Whether `kafka-reassign-partitions.sh --verify` reports the end of every reassignment."""
-    states = re.findall(r"^Reassignment of partition \S+ (.*)", verification, re.MULTILINE)
-    return set(states) == {"is completed."}

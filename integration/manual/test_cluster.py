@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from machines import Machine, Network, Process, until
 from manual import Example, Text, runs
-from probes import TRUST, Client, is_completed, login, voters
+from probes import TRUST, Client, login, voters
 from programs import PEER, SHARED_CACHE
 
 STATIC_VOTERS = "controller.quorum.voters=1@kafka1:9093,2@kafka2:9093,3@kafka3:9093"
@@ -24,6 +24,14 @@ def serve_all(machines: list[Machine], command: Text | str) -> list[Process]:
     for process in processes:
         process.ready()
     return processes
+
+
+def decommission(machine: Machine, command: Text, number: int, node: Process) -> None:
+    """Runs the command that is printed for node 1, and stops the node when it asks."""
+    removal = machine.start(command.replace("decommission 1", f"decommission {number}"))
+    removal.line("Stop it now")
+    node.interrupt()
+    removal.line(f"Node {number} is decommissioned")
 
 
 def assert_three_replicas(client: Client) -> None:
@@ -150,17 +158,16 @@ def test_dynamic_voters(network: Network, examples: list[Example]) -> None:
     client.await_replicas(1, 2, 3)
 
 
-@runs("migration/properties", "migration/start", "migration/reassign", "migration/add-voter", "migration/remove")
+@runs("migration/properties", "migration/start", "migration/add-voter", "migration/remove")
 def test_migration(network: Network, examples: list[Example]) -> None:
     """Of the old nodes only the first, which the commands address, is Apache Kafka. `make migration` has three."""
-    properties, start, reassign, add_voter, removal = examples
+    properties, start, add_voter, removal = examples
     machines = network.several(*(f"kafka{node}" for node in range(1, 7)))
     kafka, stand_ins, new = machines[0], machines[1:3], machines[3:]
     client = Client(network.machine(), "kafka1:9092")
     for machine in machines:
         configure(machine, properties, 4, "offsets.topic.num.partitions=3\n" if machine not in new else "")
 
-    # The ids that the manual prints.
     directories = ("Dx3FQKTfS7Gv1fCdsq11Jw", "VPsMM3a7Q0OpqjCwsQt4Cg", "abWWPc3URO2gFnd1WCRxfg")
     initial = ",".join(f"{node}@kafka{node}:9093:{directory}" for node, directory in enumerate(directories, 1))
     format_old = "format --config server.properties --cluster-id 57vrTPK0QV2Ms-X-yYF_4A"
@@ -170,7 +177,7 @@ def test_migration(network: Network, examples: list[Example]) -> None:
     kafka.run(f"{PEER}/tool kafka-storage {format_old}")
     for machine in stand_ins:
         machine.run(f"klamm {format_old}")
-    serve_all(stand_ins, "klamm --config server.properties")
+    others = serve_all(stand_ins, "klamm --config server.properties")
     old = kafka.start(f"{PEER}/node server.properties")
     old.line("Kafka Server started")
     assert_three_replicas(client)
@@ -182,39 +189,33 @@ def test_migration(network: Network, examples: list[Example]) -> None:
     serve_all(new, serve)
     until("six brokers", lambda: len(client.brokers()) == 6)
 
-    *moves, verify = reassign.parts
-    for command in moves:
-        client.machine.run(command)
-    until("the reassignment", lambda: is_completed(client.machine.attempt(verify).stdout))
-    client.await_replicas(4, 5, 6)
-
     for machine in new:
         machine.run(add_voter)
     client = Client(client.machine, "kafka4:9092")
     client.await_voters(1, 2, 3, 4, 5, 6)
 
-    describe, remove, unregister = removal.parts
-    assert voters(client.machine.run(describe))[1] in remove.printed
-    client.machine.run(remove)
-    old.interrupt()
-    client.machine.run(unregister)
-    client.await_voters(2, 3, 4, 5, 6)
+    for number, node in enumerate([old, *others], 1):
+        decommission(client.machine, removal, number, node)
+    client.await_voters(4, 5, 6)
+    client.await_replicas(4, 5, 6)
     endpoints = "kafka-cluster.sh list-endpoints --include-fenced-brokers --bootstrap-server kafka4:9092"
     until("node 1 to be gone", lambda: "kafka1" not in client.machine.run(endpoints))
     assert client.consume("orders") == ["round trip"]
     assert "billing" in client.tool("consumer-groups --list")
 
 
-@runs("migration/import", "migration/import-variable", "migration/import-cleanup")
+@runs("migration/import", "migration/import-start", "migration/import-variable", "migration/import-cleanup")
 def test_import(network: Network, examples: list[Example]) -> None:
-    command, variable, cleanup = examples
+    command, start, variable, cleanup = examples
     machine = network.machine("kafka1")
     client = Client(machine, "kafka1:9092")
     machine.write(
         "server.properties",
         "process.roles=broker,controller\nnode.id=1\nlog.dirs=/var/lib/kafka/data\n",
         "listeners=PLAINTEXT://kafka1:9092,CONTROLLER://kafka1:9093\ncontroller.listener.names=CONTROLLER\n",
-        "controller.quorum.voters=1@kafka1:9093\n",
+        "controller.quorum.voters=1@kafka1:9093\nsuper.users=User:ANONYMOUS\n",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n",
+        "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\n",
     )
     machine.environment |= {"KLAMM_CACHE": str(SHARED_CACHE), "KAFKA_HEAP_OPTS": "-Xmx512M"}
     machine.environment["PEER_JVM"] = "-XX:+UseSerialGC -XX:TieredStopAtLevel=1"
@@ -222,15 +223,18 @@ def test_import(network: Network, examples: list[Example]) -> None:
     kafka = machine.start(f"{PEER}/node server.properties")
     kafka.line("Kafka Server started")
     client.round_trip()
+    client.tool("acls --add --allow-principal User:alice --operation Read --topic orders")
     kafka.interrupt()
 
-    def assert_serves(start: Text) -> str:
-        broker = machine.serve(start)
+    def assert_serves(serve: Text) -> None:
+        broker = machine.serve(serve)
         client.await_record("orders", "round trip")
         broker.stop()
-        return broker.output()
 
-    assert "imported node 1" in assert_serves(command)
+    assert machine.run(command).startswith("imported node 1")
+    bare = machine.attempt("klamm --data-dir /var/lib/klamm --listen :9092")
+    assert bare.returncode == 1 and "no authorizer enforces the 1 imported ACL" in bare.stderr
+    assert_serves(start)
     assert_serves(variable)
     machine.run(cleanup)
     assert machine.run("ls -A /var/lib/kafka/data").split() == ["__cluster_metadata-0.klamm-future"]
