@@ -22,6 +22,10 @@ const PATTERN_BYTES_MAX: i32 = 256;
 const KEYS: &str = "keys";
 /// How Linux names files that were opened with `O_TMPFILE`, and SQLite's prefix where a file system lacks that.
 const TEMPORARY_PREFIXES: [&str; 2] = ["#", "etilqs_"];
+/// They load or call native code.
+const DENIED_FUNCTIONS: [&str; 2] = ["load_extension", "fts3_tokenizer"];
+/// How the names of SQLite's own tables begin. No table has the name of its topic.
+const DENIED_TABLES: [&str; 3] = ["sqlite_", "pragma_", "dbstat"];
 
 /// Size of SQLite's temporary files in this process, if the system tells it.
 pub(crate) fn temporary_bytes() -> Option<u64> {
@@ -32,7 +36,7 @@ pub(crate) fn temporary_bytes() -> Option<u64> {
 pub(crate) fn open(limits: Limits) -> Result<Connection, Error> {
     let Limits { memory, space } = limits;
     let value_bytes = i32::try_from(limits.value_bytes()).unwrap_or(i32::MAX);
-    let database = Connection::open("")?;
+    let mut database = Connection::open("")?;
     let (pages, cache_kib) = (space.div_ceil(PAGE_BYTES), value_bytes >> 10);
     database.execute_batch(&format!(
         "PRAGMA hard_heap_limit = {memory}; PRAGMA page_size = {PAGE_BYTES}; PRAGMA journal_mode = OFF;
@@ -48,6 +52,8 @@ pub(crate) fn open(limits: Limits) -> Result<Connection, Error> {
     database.set_limit(Limit::SQLITE_LIMIT_LIKE_PATTERN_LENGTH, PATTERN_BYTES_MAX)?;
     database.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
     crate::functions::register(&database, limits)?;
+    // Parts of the statement already run while the tables are filled and indexed.
+    authorize(&mut database, |_| true)?;
     Ok(database)
 }
 
@@ -56,12 +62,25 @@ pub(crate) fn table(source: usize, is_latest: bool) -> String {
     format!("{}{source}", if is_latest { "latest" } else { "topic" })
 }
 
-/// From now on the connection can only read. The rewrite has admitted no other tables and functions than its own.
+/// From now on the connection can only read, and not SQLite's own tables. This holds even if the rewrite has a bug.
 pub(crate) fn restrict(database: &mut Connection) -> Result<(), Error> {
     database.execute_batch("PRAGMA query_only = ON")?;
-    Ok(database.authorizer(Some(|request: AuthContext<'_>| {
-        use AuthAction::{Function, Read, Recursive, Select};
-        let is_allowed = matches!(request.action, Select | Recursive | Read { .. } | Function { .. });
+    authorize(database, |action| {
+        if let AuthAction::Read { table_name, .. } = action {
+            return !DENIED_TABLES.iter().any(|start| table_name.to_ascii_lowercase().starts_with(start));
+        }
+        matches!(action, AuthAction::Select | AuthAction::Recursive)
+    })
+}
+
+/// `allows` decides on all actions but function calls.
+fn authorize(database: &mut Connection, allows: fn(AuthAction<'_>) -> bool) -> Result<(), Error> {
+    Ok(database.authorizer(Some(move |request: AuthContext<'_>| {
+        let is_allowed = if let AuthAction::Function { function_name } = request.action {
+            !DENIED_FUNCTIONS.contains(&function_name)
+        } else {
+            allows(request.action)
+        };
         if is_allowed { Authorization::Allow } else { Authorization::Deny }
     }))?)
 }
