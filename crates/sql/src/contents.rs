@@ -222,6 +222,28 @@ impl Contents {
         record: &'a RecordView,
         bytes_max: usize,
     ) -> Result<Option<Content<'a>>, Error> {
+        self.decode_sharing(record, bytes_max, None).await
+    }
+
+    /// Decodes a value for this reading and for another. One with a registered schema is decoded only once.
+    pub async fn decode_both<'a>(
+        &mut self,
+        other: &mut Self,
+        record: &'a RecordView,
+        bytes_max: usize,
+    ) -> Result<[Option<Content<'a>>; 2], Error> {
+        let mut shared = None;
+        let sharing = other.deserializer.history.as_mut().map(|history| (history, &mut shared));
+        let own = self.decode_sharing(record, bytes_max, sharing).await?;
+        Ok([own, if shared.is_some() { shared } else { other.decode(record, bytes_max).await? }])
+    }
+
+    async fn decode_sharing<'a>(
+        &mut self,
+        record: &'a RecordView,
+        bytes_max: usize,
+        other: Option<(&mut History, &mut Option<Content<'a>>)>,
+    ) -> Result<Option<Content<'a>>, Error> {
         let part = self.part;
         let Some(bytes) = stored(record, part) else {
             return Ok(None);
@@ -241,10 +263,17 @@ impl Contents {
                 if part == Part::Key && self.keys.position(decoded.id, &writer).is_none() {
                     self.keys.push(decoded.id, &writer, writer.schema.shape(writer.name()));
                 }
-                resolved.map_or_else(
-                    |reason| undecoded(reason.into()),
-                    |json| Content::Decoded(decoded.json, json),
-                )
+                let content = |written, resolved: Result<_, String>| {
+                    resolved.map_or_else(
+                        |reason| undecoded(reason.into()),
+                        |json| Content::Decoded(written, json),
+                    )
+                };
+                if let Some((history, shared)) = other {
+                    let evolution = history.evolution(decoded.id, &writer).await.map_err(unavailable)?;
+                    *shared = Some(content(decoded.json.clone(), evolution.apply(&decoded.json)));
+                }
+                content(decoded.json, resolved)
             }
             Ok(Deserialized::Text(text)) => self.text(text),
             Ok(Deserialized::Binary) => {

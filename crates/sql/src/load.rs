@@ -52,15 +52,9 @@ struct Side {
 }
 
 impl Side {
-    async fn decode<'r>(
-        &mut self,
-        partition: i32,
-        record: &'r RecordView,
-        bytes_max: usize,
-    ) -> Result<Option<Content<'r>>, Error> {
-        let content = self.contents.decode(record, bytes_max).await?;
+    fn note(&mut self, partition: i32, record: &RecordView, content: Option<&Content<'_>>) {
         self.count += u64::from(content.is_some());
-        if let Some(Content::Undecoded { bytes, reason, is_untyped }) = &content {
+        if let Some(Content::Undecoded { bytes, reason, is_untyped }) = content {
             self.unusable.undecoded += 1;
             self.unusable.first.get_or_insert_with(|| {
                 let position = format!(
@@ -74,7 +68,6 @@ impl Side {
                 *self.integers.entry(bytes.len()).or_default() += 1;
             }
         }
-        Ok(content)
     }
 
     fn json<'c>(&mut self, content: &'c Content<'_>) -> Option<Cow<'c, str>> {
@@ -184,11 +177,19 @@ impl<'a> Loader<'a> {
             let first = Box::pin(self.values.contents.decode(record, bytes_max)).await.ok().flatten();
             self.members = Some(first.iter().flat_map(Content::members).collect());
         }
-        let (uses, mut contents) = (DECODED.map(|column| self.uses(column)), [None, None, None]);
-        for (index, side) in [&mut self.keys, &mut self.values, &mut self.fields].into_iter().enumerate() {
-            if uses[index] {
-                contents[index] = side.decode(partition, record, bytes_max).await?;
-            }
+        let [has_key, has_value, has_fields] = DECODED.map(|column| self.uses(column));
+        let key = if has_key { self.keys.contents.decode(record, bytes_max).await? } else { None };
+        let (values, fields) = (&mut self.values.contents, &mut self.fields.contents);
+        let [value, fields] = match (has_value, has_fields) {
+            (true, true) => values.decode_both(fields, record, bytes_max).await?,
+            (true, false) => [values.decode(record, bytes_max).await?, None],
+            (false, true) => [None, fields.decode(record, bytes_max).await?],
+            (false, false) => [None, None],
+        };
+        let contents = [key, value, fields];
+        for (side, content) in [&mut self.keys, &mut self.values, &mut self.fields].into_iter().zip(&contents)
+        {
+            side.note(partition, record, content.as_ref());
         }
         self.input.records += 1;
         self.push_row(partition, record, &contents)?;

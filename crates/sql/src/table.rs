@@ -31,7 +31,7 @@ pub enum Cell {
     /// An exact number, as JSON writes it.
     Decimal(String),
     Text(String),
-    /// Valid JSON from the columns `value` and `headers`. It is serialized as such, not as a string.
+    /// Valid JSON from `value`, `headers` or a field. It is serialized as such, not as a string.
     Json(String),
     /// Serialized as `{"hex": "00ff"}`, and displayed as `x'00ff'`.
     Blob(Vec<u8>),

@@ -11,10 +11,8 @@ use rusqlite::types::{Value, ValueRef};
 
 use super::number::{number, packed, to_decimal};
 use super::{Scalar, failed, is_word, not_a, skip, text, warn};
-use klamm_schema::value::time::{Kind, Temporal};
+use klamm_schema::value::time::{DAY, Kind, SECOND, Temporal};
 
-pub const SECOND: i128 = 1_000_000_000;
-pub const DAY: i128 = 86_400 * SECOND;
 /// How MySQL writes a missing date.
 pub const ZERO_DATE: &str = "0000-00-00";
 const EPOCH: Date = civil::date(1970, 1, 1);

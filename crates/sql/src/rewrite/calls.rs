@@ -9,9 +9,9 @@ use super::term::{CLOCK, DURATION, TIMESTAMP};
 use super::topics::is_reserved;
 use super::unify::{unify, widest};
 use super::{Origin, Result, Rewriter, Term, Type, refuse};
-use crate::functions::time::{self, DAY, SECOND};
+use crate::functions::time;
 use klamm_schema::value::decimal;
-use klamm_schema::value::time::{Kind, Temporal};
+use klamm_schema::value::time::{DAY, Kind, SECOND, Temporal};
 
 /// Functions of other dialects, and what to write instead.
 const SPELLINGS: [(&str, &str); 5] = [
@@ -64,7 +64,13 @@ impl<'a> Rewriter<'a> {
         let mut terms = Vec::new();
         for (index, argument) in arguments.iter().enumerate() {
             self.is_in_modifier = moment.is_some_and(|moment| index > moment);
-            let term = if name.starts_with("json") { self.document(argument) } else { self.term(argument) }?;
+            let term = if name.starts_with("json") {
+                self.document(argument)
+            } else if is_aggregate && index == 0 {
+                self.whole(argument)
+            } else {
+                self.term(argument)
+            }?;
             // SQLite would put a field's object into the new JSON as a string.
             let is_nested = is_among("json_array json_object json_group_array json_group_object", name)
                 && term.kind == Type::Json
@@ -188,6 +194,7 @@ impl<'a> Rewriter<'a> {
         };
         let converted = takes.iter().zip(terms).map(|(takes, term)| self.convert(*takes, term, terms));
         let mut converted = converted.collect::<Result<Vec<_>>>()?;
+        self.can_fail |= converted.iter().any(|term| term.can_fail);
         let function = if sql.is_empty() { name } else { sql };
         if gives == Gives::Chosen {
             return self.choose(function, &takes, converted, clauses);
@@ -195,7 +202,12 @@ impl<'a> Rewriter<'a> {
         if clauses.is_distinct {
             converted.iter_mut().for_each(|term| *term = term.identity());
         }
-        Ok(result(gives, render(function, &converted, clauses), &converted, terms))
+        let mut call = result(gives, render(function, &converted, clauses), &converted, terms);
+        if let Some(index) = takes.iter().position(|takes| *takes == Takes::Moment) {
+            converted[index] = moment("klamm_try_moment(", &terms[index], terms)?;
+            call.lenient = Some(render(function, &converted, clauses).sql);
+        }
+        Ok(call)
     }
 
     fn choose(
@@ -247,7 +259,7 @@ impl<'a> Rewriter<'a> {
             Takes::Instant => term.seconds(TIMESTAMP),
             Takes::Clock => term.seconds(CLOCK),
             Takes::Duration => term.seconds(DURATION),
-            Takes::Moment => moment(term, all)?,
+            Takes::Moment => moment("klamm_moment(", term, all)?,
             Takes::Modifier => self.modifier(term)?,
             Takes::Format => match term.quoted() {
                 Some(text) if self.is_null("strftime(? || ' ', 'now')", text)? => {
@@ -284,7 +296,7 @@ impl<'a> Rewriter<'a> {
 }
 
 /// SQLite takes a number for a Julian day, or with the modifier `unixepoch` for seconds.
-fn moment<'a>(term: &Term<'a>, all: &[Term<'a>]) -> Result<Term<'a>> {
+fn moment<'a>(check: &str, term: &Term<'a>, all: &[Term<'a>]) -> Result<Term<'a>> {
     let has = |word: &&str| {
         all.iter().any(|term| term.quoted().is_some_and(|text| text.eq_ignore_ascii_case(word)))
     };
@@ -297,7 +309,7 @@ fn moment<'a>(term: &Term<'a>, all: &[Term<'a>]) -> Result<Term<'a>> {
         }
         _ => Ok(match term.time().kind.time().filter(|_| unit == "unixepoch") {
             Some(time) => term.seconds(time).native(),
-            None => term.time().native().wrap("klamm_moment(", &format!(", '{unit}')"), Type::Text),
+            None => term.time().native().wrap(check, &format!(", '{unit}')"), Type::Text).fallible(),
         }),
     }
 }

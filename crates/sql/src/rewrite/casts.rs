@@ -4,10 +4,10 @@ use jiff::Span;
 use sqlite3_parser::ast::{self, TypeSize};
 
 use super::narrow::integer;
-use super::term::{CLOCK, DURATION, TIMESTAMP};
+use super::term::{CLOCK, DURATION, TIMESTAMP, Traits};
 use super::{Result, Term, Type, refuse};
-use crate::functions::time::{self, DAY, SECOND};
-use klamm_schema::value::time::{Kind, Temporal};
+use crate::functions::time;
+use klamm_schema::value::time::{DAY, Kind, SECOND, Temporal};
 
 /// SQLite reads the names of types that it lacks as "numeric", so that a date would become its year.
 pub fn cast<'a>(term: &Term<'a>, target: Option<&ast::Type<'_>>) -> Result<Term<'a>> {
@@ -30,9 +30,9 @@ pub fn cast<'a>(term: &Term<'a>, target: Option<&ast::Type<'_>>) -> Result<Term<
     let number = || match value.kind {
         kind if kind.is_number() && !value.traits.is_mixed => Ok(value.text()),
         // The year, the hour or the count.
-        Type::Time(_) if value.traits.is_loose => Ok(value.map("klamm_castable(", ")")),
+        Type::Time(_) if value.traits.is_loose => Ok(value.map("klamm_castable(", ")").fallible()),
         Type::Time(_) | Type::Months | Type::Json => unfit(),
-        _ => Ok(value.map("klamm_castable(", ")")),
+        _ => Ok(value.map("klamm_castable(", ")").fallible()),
     };
     let time = |time: Temporal| match term.quoted() {
         Some(text) if !term.is_time(time.kind) => {
@@ -74,6 +74,11 @@ pub fn cast<'a>(term: &Term<'a>, target: Option<&ast::Type<'_>>) -> Result<Term<
         _ if has("int") => native(number()?, "INTEGER", value.unit().map_or(Type::Integer, Type::Epoch)),
         _ if has("blob") => native(term.text().bytes(), "BLOB", Type::Blob),
         _ if has("real floa doub") => native(number()?, "REAL", Type::Real),
+        // Strings of whole numbers become integers. An integer is only cast to get a fraction.
+        _ if has("num") && value.kind == Type::Text && value.number(false).kind == Type::Integer => {
+            let traits = Traits { is_inferred: true, ..Traits::default() };
+            Term { traits, ..native(number()?, "NUMERIC", Type::Integer) }
+        }
         _ if has("num") => native(number()?, "NUMERIC", Type::Real),
         _ => {
             return refuse(format!(

@@ -1,11 +1,13 @@
 //! Converts the operands of a comparison to one type. In SQLite, every number is less than every text.
 
 use super::signatures::Takes;
+use super::term::{DURATION, MONTHS_NEED_DATE};
 use super::{Result, Rewriter, Term, Type, listed, refuse};
 use crate::columns::is_json;
 use crate::functions::is_word;
 use crate::functions::number::parse_number;
 use crate::functions::time::is_bound;
+use crate::seen::{BLANK, INTEGER_TEXT};
 use klamm_schema::value::Shape;
 use klamm_schema::value::connect::Envelope;
 use klamm_schema::value::time::{Kind, Temporal};
@@ -97,11 +99,20 @@ impl<'a> Rewriter<'a> {
                 );
                 self.warn(one.document.source(), &warning);
             }
-            // One later record can make a text of it.
+            // One later record can decide between text and numeric text.
+            let has_numerals = one.kind == Type::Numeral || one.document.kinds() & !BLANK == INTEGER_TEXT;
             self.done.needs_all |=
-                is_order && one.kind == Type::Numeral && one.traits.is_inferred && !other.kind.is_number();
+                is_order && has_numerals && one.traits.is_inferred && !other.kind.is_number();
+            if is_order
+                && one.scalar().kind == Type::Time(DURATION)
+                && !other.is_time(Kind::Duration)
+                && let Some(text) = other.quoted().filter(|text| !text.is_empty())
+            {
+                let warning = format!("'{text}' is compared as text: a duration needs a unit, as in '30s'");
+                self.warn(one.document.source(), &warning);
+            }
             if is_order && other.kind == Type::Text {
-                self.question_order(one);
+                self.question_order(one, other);
             }
             if is_order && one.kind == Type::Text && other.kind.is_number() {
                 self.found.counted.extend(one.origin.clone());
@@ -120,7 +131,9 @@ impl<'a> Rewriter<'a> {
                 );
             }
         }
-        self.typed(convert(left, right, is_order))
+        let operands = self.typed(convert(left, right, is_order))?;
+        self.can_fail |= operands.are_mixed || operands.terms.iter().any(|term| term.can_fail);
+        Ok(operands)
     }
 
     /// Warns if the whole envelope of a key is compared with anything but an envelope of its schema.
@@ -191,7 +204,7 @@ fn convert<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
         other.kind == Type::Numeral || other.quoted().is_some_and(|text| parse_number(text).is_some());
     match one.kind {
         Type::Null => unchanged(),
-        Type::Months => refuse("an interval of months or years can only be added to a date"),
+        Type::Months => refuse(MONTHS_NEED_DATE),
         Type::Blob if other.kind.is_number() && other.bytes().kind != Type::Blob => {
             numbers(other, one, is_order).map(|mut operands| {
                 operands.terms.reverse();
@@ -223,11 +236,10 @@ fn convert<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
         }
         Type::Any if is_order && other.quoted().is_none_or(|text| !is_word(text)) => mixed(one, other),
         Type::Any => plain(one.map("klamm_plain(", ")"), other.map("klamm_plain(", ")")),
-        Type::Numeral if other.kind == Type::Text && one.document.has_codes() => unchanged(),
         Type::Numeral if is_order && is_numeral && (is_mixed(one) || is_mixed(other)) => mixed(one, other),
         Type::Numeral if is_order && (is_numeral || other.literal.is_none()) => collated("klamm_numeral"),
         Type::Text if is_order && (one.traits.is_loose || other.traits.is_loose) => collated("klamm_time"),
-        Type::Numeral | Type::Text if one.inherits_collation() || other.inherits_collation() => {
+        Type::Numeral | Type::Text if one.may_inherit_collation() || other.may_inherit_collation() => {
             collated("binary")
         }
         Type::Numeral | Type::Text => unchanged(),
@@ -292,7 +304,8 @@ fn times<'a>(one: &Term<'a>, time: Temporal, other: &Term<'a>, is_order: bool) -
             let is_hour =
                 time.kind == Kind::TimeOfDay && text.len() >= 2 && is_bound(&format!("0000-00-00 {text}"));
             let fits = if is_order {
-                is_instant && is_bound(text) || is_hour
+                // Strings such as "30s" may be age groups.
+                is_instant && is_bound(text) || is_hour || time.kind == Kind::Duration
             } else {
                 is_word(text) || is_bound(text) && text.len() >= 10 || !is_instant
             };
@@ -332,8 +345,9 @@ fn numbers<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
     }
     let is_sure = |term: &Term<'_>| term.kind.is_number() && !term.traits.is_mixed;
     if is_order {
-        return match is_mixed(one) || is_mixed(other) || other.kind == Type::Text && other.traits.is_inferred
-        {
+        let may_have_words =
+            other.kind == Type::Text && other.traits.is_inferred && other.document.kinds() != INTEGER_TEXT;
+        return match is_mixed(one) || is_mixed(other) || may_have_words {
             true => mixed(&if is_mixed(one) { one.map("klamm_plain(", ")") } else { one.clone() }, other),
             false if is_exact => plain(one.decimal(), other.decimal()),
             false => {

@@ -95,15 +95,17 @@ impl<'a> Document<'a> {
         self.0.iter().fold(0, |all, part| all | part.kinds()) & !UNKNOWN
     }
 
-    /// True for long numerals of one width, such as postal codes. Both orders agree for them, and a shorter text is a prefix.
-    pub fn has_codes(&self) -> bool {
-        const WIDTH_MIN: usize = 5;
+    /// The length of the values, if all are strings of digits and have the same.
+    pub fn width(&self) -> Option<usize> {
         let widths: BTreeSet<_> =
             self.0.iter().filter_map(|part| part.seen?.widths).flat_map(<[_; 2]>::from).collect();
-        self.kinds() == seen::INTEGER_TEXT && widths.len() == 1 && widths.first() >= Some(&WIDTH_MIN)
+        widths
+            .first()
+            .copied()
+            .filter(|width| self.kinds() == seen::INTEGER_TEXT && widths.len() == 1 && *width > 0)
     }
 
-    /// True if a few odd values make a text of what would be numbers or durations.
+    /// True if most values of a text are numbers or durations, whose own order the user may expect.
     pub fn is_mostly_ordered(&self) -> bool {
         self.kinds() & seen::CODE == 0
             && self.0.iter().filter_map(|part| part.seen).map(|seen| seen.lead).sum::<i64>() > 0
@@ -173,7 +175,10 @@ impl<'a> Document<'a> {
                     ..text
                 }
             }
-            Shape::Time(time) if kinds & NUMBERS == 0 => {
+            // Few writers check the `format` of a JSON Schema.
+            Shape::Time(time)
+                if kinds & NUMBERS == 0 && (time != Temporal::DATE || kinds & seen::TIMESTAMP == 0) =>
+            {
                 let is_mixed = time.kind.is_instant() && kinds & !(DATE | seen::TIMESTAMP) != 0;
                 of(Type::Time(time), Traits { is_mixed, has_ticks: time == DURATION, ..Traits::default() })
             }
@@ -214,7 +219,8 @@ fn infer(kinds: Kinds) -> (Type, Traits) {
         _ if kinds & NUMBERS != 0 && kinds & (FRACTION | FRACTION_TEXT | HUGE) != 0 => (Type::Real, NUMBERS),
         _ if kinds & NUMBERS != 0 => (Type::Integer, NUMBERS),
         _ if kinds & !(ARRAY | OBJECT) == 0 => (Type::Json, kinds),
-        _ if only(NUMERALS) => (Type::Numeral, NUMERALS),
+        // Strings of whole numbers are as often codes or titles.
+        _ if only(NUMERALS) && kinds & FRACTION_TEXT != 0 => (Type::Numeral, NUMERALS),
         _ if only(DATE) => (Type::Time(Temporal::DATE), DATE),
         _ if only(times) => (Type::Time(TIMESTAMP), times),
         _ if only(seen::DURATION) => (Type::Time(DURATION), seen::DURATION),
@@ -228,4 +234,18 @@ fn infer(kinds: Kinds) -> (Type, Traits) {
             ..Traits::default()
         },
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_date_field_keeps_the_time_of_a_timestamp() {
+        for (kinds, time) in [(DATE, Temporal::DATE), (DATE | seen::TIMESTAMP, TIMESTAMP)] {
+            let seen = Seen { kinds, ..Seen::default() };
+            let types = Types { shapes: vec![Shape::Time(Temporal::DATE)], seen, ..Types::default() };
+            assert_eq!(Document::of(0, Some(&types)).typed(Term::null(), None).kind, Type::Time(time));
+        }
+    }
 }

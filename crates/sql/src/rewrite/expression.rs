@@ -4,7 +4,7 @@ use sqlite3_parser::ast::{Expr, LikeOperator, Literal, Operator, UnaryOperator};
 
 use super::casts::cast;
 use super::compare::is_unquoted_date;
-use super::names::{is_boolean, reference};
+use super::names::{Place, is_boolean, reference};
 use super::select::{Purpose, Query};
 use super::term::{CLOCK, TIMESTAMP};
 use super::unify::unify;
@@ -17,21 +17,6 @@ use klamm_schema::value::time::Temporal;
 const BYTES_MAX: usize = 4 << 20;
 /// SQLite's limit.
 const DEPTH_MAX: usize = 1_000;
-/// Conversions that fail for some values.
-const CHECKS: [&str; 8] = [
-    "klamm_number(",
-    "klamm_order(",
-    "klamm_time(",
-    "klamm_moment(",
-    "klamm_seconds(",
-    "klamm_ticks(",
-    "klamm_castable(",
-    "klamm_only_time(",
-];
-
-pub fn can_fail(term: &Term<'_>) -> bool {
-    CHECKS.iter().any(|check| term.sql.contains(check))
-}
 
 fn truth<'a>(sql: &str, not: bool) -> Term<'a> {
     Term::new(if not { format!("(NOT ({sql}))") } else { format!("({sql})") }, Type::Integer)
@@ -56,9 +41,13 @@ impl<'a> Rewriter<'a> {
 
     /// A condition or a count after its keyword, or nothing.
     pub(super) fn condition(&mut self, keyword: &str, value: Option<&'a Expr<'a>>) -> Result<String> {
-        value.map_or(Ok(String::new()), |value| {
-            Ok(format!(" {keyword} {}", self.term(value)?.condition().sql))
-        })
+        value.map_or(Ok(String::new()), |value| Ok(format!(" {keyword} {}", self.test(value)?)))
+    }
+
+    fn test(&mut self, value: &'a Expr<'a>) -> Result<String> {
+        let test = self.term(value)?.condition();
+        self.can_fail |= test.can_fail;
+        Ok(test.sql)
     }
 
     pub(super) fn nested<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
@@ -73,7 +62,10 @@ impl<'a> Rewriter<'a> {
     }
 
     pub(super) fn term(&mut self, expression: &'a Expr<'a>) -> Result<Term<'a>> {
-        let term = self.nested(|this| this.expression(expression))?;
+        let outer = std::mem::take(&mut self.can_fail);
+        let mut term = self.nested(|this| this.expression(expression))?;
+        term.can_fail |= self.can_fail;
+        self.can_fail = outer || term.can_fail;
         if term.sql.len() > BYTES_MAX {
             refuse("the query is too complex: use its aliases less often")
         } else {
@@ -86,7 +78,7 @@ impl<'a> Rewriter<'a> {
             Expr::Literal(value) => Ok(literal(value)),
             Expr::Id(_) | Expr::Name(_) | Expr::Qualified(..) | Expr::DoublyQualified(..) => {
                 match reference(expression) {
-                    Some((table, name)) => Ok(self.column(table.as_ref(), &name)?.term),
+                    Some((table, name)) => Ok(self.column(table.as_ref(), &name, Place::Operand)?.term),
                     None => Ok(Term::new(expression.to_string(), Type::Integer)),
                 }
             }
@@ -218,14 +210,10 @@ impl<'a> Rewriter<'a> {
 
     /// `date(x) IS NULL` is how to find the values that are no dates, so it does not fail for them.
     fn null_test(&mut self, operand: &'a Expr<'a>, operator: &str) -> Result<Term<'a>> {
-        let sql = self.term(operand)?.sql;
-        let sql = match sql.split_once("(klamm_moment(") {
-            Some((function, rest)) if function.chars().all(char::is_alphabetic) => {
-                format!("{function}(klamm_try_moment({rest}")
-            }
-            _ => sql,
-        };
-        Ok(truth(&format!("{sql} {operator} NULL"), false))
+        let Term { sql, lenient, .. } = self.term(operand)?;
+        // As a guard, the test has to come before the conditions that fail.
+        self.can_fail &= lenient.is_none();
+        Ok(truth(&format!("{} {operator} NULL", lenient.unwrap_or(sql)), false))
     }
 
     fn like(
@@ -268,7 +256,7 @@ impl<'a> Rewriter<'a> {
                 self.member(&json, &path, operator == O::ArrowRightShift)
             }
             O::Is | O::IsNot if is_boolean(right) => {
-                Ok(truth(&format!("{} {symbol} {right}", self.term(left)?.condition().sql), false))
+                Ok(truth(&format!("{} {symbol} {right}", self.test(left)?), false))
             }
             O::Is | O::IsNot if matches!(right, Expr::Literal(Literal::Null)) => {
                 self.null_test(left, &symbol)
@@ -281,12 +269,11 @@ impl<'a> Rewriter<'a> {
             | O::LessEquals
             | O::Greater
             | O::GreaterEquals => {
-                let mut side = |own, other| {
-                    if reference(own).is_some() {
-                        Ok(vec![self.operand(own, other)?])
-                    } else {
-                        self.row_value(own)
+                let mut side = |own, peer| match reference(own) {
+                    Some((table, name)) => {
+                        Ok(vec![self.column(table.as_ref(), &name, Place::ComparedWith(peer))?.term])
                     }
+                    None => self.row_value(own),
                 };
                 let (left, right) = (side(left, right)?, side(right, left)?);
                 Ok(truth(&self.compare_rows(&left, &symbol, &right)?, false))
@@ -294,7 +281,7 @@ impl<'a> Rewriter<'a> {
             O::And | O::Or => {
                 let mut terms = self.terms([left, right])?;
                 // The other condition may exclude the values that a conversion refuses.
-                terms.sort_by_key(can_fail);
+                terms.sort_by_key(|term| term.can_fail);
                 self.apply(&symbol.to_ascii_lowercase(), &terms)
             }
             O::Concat if self.is_in_modifier => {
@@ -317,7 +304,7 @@ impl<'a> Rewriter<'a> {
                 let test = self.row_value(test)?;
                 self.comparable_rows(base, &test, false)?.map(|row| format!("({})", listed(&row)))
             } else {
-                [String::new(), self.term(test)?.condition().sql]
+                [String::new(), self.test(test)?]
             });
         }
         let mut results = self.terms(branches.iter().map(|(_, result)| result).chain(otherwise))?;

@@ -49,6 +49,7 @@ impl<'a> Rewriter<'a> {
         let (label, mut taken) = (self.label("table"), BTreeSet::new());
         for column in &mut columns {
             column.term.sql = format!("{label}.{}", column.term.sql);
+            column.term.can_fail = false;
             let (name, mut number) = (column.name.clone(), 0);
             while !column.is_hidden && !taken.insert(column.name.to_ascii_lowercase()) {
                 number += 1;
@@ -229,18 +230,27 @@ impl<'a> Rewriter<'a> {
         let (left, right) = self.scope().relations[start..].split_at(middle - start);
         let [left, right] =
             [left, right].map(|side| Vec::from_iter(side.iter().flat_map(|relation| &relation.columns)));
-        let is_shared = |one: &&&Column<'_>| {
-            let is_same = |other: &&Column<'_>| {
-                other.name.eq_ignore_ascii_case(&one.name)
-                    && other.rank != Rank::Absent
-                    && !(one.is_hidden && other.is_hidden)
-            };
-            !one.is_merged && one.rank != Rank::Absent && left.iter().any(is_same)
-        };
-        let names: Vec<_> = right.iter().filter(is_shared).map(|column| column.name.clone()).collect();
+        let (mut names, mut absent) = (Vec::new(), BTreeSet::new());
+        for one in right.iter().filter(|one| !one.is_merged) {
+            // Two topics share `value`, which has all their fields.
+            let same = left.iter().filter(|other| {
+                other.name.eq_ignore_ascii_case(&one.name) && !(one.is_hidden && other.is_hidden)
+            });
+            match same.map(|other| other.rank.max(one.rank)).min() {
+                Some(Rank::Absent) => _ = absent.insert(one.name.clone()),
+                Some(_) => names.push(one.name.clone()),
+                None => {}
+            }
+        }
+        let declared = left.iter().chain(&right).filter(|column| column.rank == Rank::Declared);
+        let implied: Vec<_> = declared.map(|column| column.name.to_ascii_lowercase()).collect();
         if [left, right].iter().all(|side| side.iter().any(|column| !column.stored.is_empty())) {
             self.warn(None, "a NATURAL join of topics compares whole records with their offsets: name the fields with USING");
         }
+        for name in absent {
+            self.warn(None, &format!("a NATURAL join ignores {name}, as no record that was read has that field: name the fields with USING"));
+        }
+        self.found.implied.extend(implied);
         names
     }
 

@@ -5,7 +5,6 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
-use super::expression::can_fail;
 use super::{Origin, Rewriter, Term};
 
 /// A string, or the label of a table before a column.
@@ -58,7 +57,7 @@ impl<'a> Rewriter<'a> {
                     // index of the topic, if SQLite merges the subquery.
                     (Some(_), _)
                         if !written.sql.starts_with(&prefix)
-                            || can_fail(term)
+                            || term.can_fail
                             || term.traits.collation.is_some()
                             || term.sql.starts_with(&prefix) && term.origin.is_some() =>
                     {

@@ -81,6 +81,8 @@ struct Found {
     stored: BTreeSet<(usize, Stored)>,
     /// The lowercase names of the hidden columns that it uses.
     hidden: BTreeSet<String>,
+    /// The lowercase names that `NATURAL` joins look for. The statement need not spell them.
+    implied: BTreeSet<String>,
     /// The names of fields and in paths.
     wanted: Wanted,
     /// For each use of a source, its index and the records that can affect the result.
@@ -111,6 +113,8 @@ struct Rewriter<'a> {
     depth: usize,
     /// True within the modifier of a date function, where a time can only mean its number.
     is_in_modifier: bool,
+    /// True if a part of the expression that is being rewritten [can fail](Term::can_fail).
+    can_fail: bool,
     found: Found,
     done: Rewritten,
 }
@@ -130,6 +134,7 @@ impl<'a> Rewriter<'a> {
             labels: 0,
             depth: 0,
             is_in_modifier: false,
+            can_fail: false,
             found: Found::default(),
             done: Rewritten::default(),
         }
@@ -178,9 +183,15 @@ pub struct Plan<'a> {
 
 impl<'a> Plan<'a> {
     pub fn new(database: &Connection, statement: &'a Statement<'a>) -> Result<Self> {
-        let mut survey = Rewriter::new(database, statement, &statement.words);
-        survey.select(statement.select, Purpose::Result)?;
-        let Found { mut sources, mut stored, hidden, mut wanted, reads, has_aggregate, .. } = survey.found;
+        let survey = |names: &BTreeSet<String>| {
+            let mut rewriter = Rewriter::new(database, statement, names);
+            rewriter.select(statement.select, Purpose::Result).map(|_| rewriter.found)
+        };
+        let mut found = survey(&statement.words)?;
+        if !found.implied.is_subset(&statement.words) {
+            found = survey(&(&found.implied | &statement.words))?;
+        }
+        let Found { mut sources, mut stored, hidden, mut wanted, reads, has_aggregate, .. } = found;
         wanted.is_all = statement.form == Form::Describe;
         stored.extend(wanted.is_all.then_some((0, Stored::Fields)));
         let is_scan = statement.form == Form::Query && reads.len() == 1 && !has_aggregate;

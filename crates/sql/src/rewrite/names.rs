@@ -1,19 +1,25 @@
-//! What a name means: a column of the innermost `SELECT` that has one, or else an alias of that `SELECT`.
+//! What a name means. Its candidates are ordered from the innermost `SELECT` outwards, and within each by their [`Rank`].
+//! The first one wins. Only a field can lose its place in that order, by [`Rewriter::yields`].
+
+use std::cmp::Reverse;
 
 use sqlite3_parser::ast::{Expr, Literal, Operator, WindowDef};
 
 use super::{Result, Rewriter, Stored, Term, Type, refuse};
 use crate::syntax::{folded, unquoted};
 
-/// Of two columns with one name in a `SELECT`, the earlier rank wins.
+/// Of two candidates for a name in a `SELECT`, the earlier rank wins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
     #[default]
     Declared,
+    /// See [`Scope::prefers`].
+    PreferredAlias,
     Field,
     /// Such as `id` of `json_each`.
     Internal,
-    /// A field that only unread records can have. It comes after all scopes.
+    Alias,
+    /// A field that only unread records can have.
     Absent,
 }
 
@@ -35,6 +41,15 @@ pub struct Column<'a> {
 impl<'a> Column<'a> {
     pub fn new(name: &str, term: Term<'a>) -> Self {
         Self { name: name.to_owned(), term, ..Self::default() }
+    }
+
+    fn source(&self) -> Option<usize> {
+        self.stored.first().map(|(source, _)| *source)
+    }
+
+    /// True for `type` and the like of `json_each`. Its `id` is a number without a meaning.
+    fn describes_item(&self) -> bool {
+        self.rank == Rank::Internal && self.name != "id"
     }
 
     /// As its name gives it without that of its table.
@@ -114,8 +129,24 @@ pub struct Scope<'a> {
     pub grouped: Vec<String>,
 }
 
+/// Where a name stands.
+#[derive(Clone, Copy)]
+pub enum Place<'a> {
+    /// It is a whole result column, group, sort key or argument of an aggregate.
+    Alone,
+    ComparedWith(&'a Expr<'a>),
+    Operand,
+}
+
+/// Something that a name can mean.
+struct Candidate<'a> {
+    /// The index of its scope.
+    level: usize,
+    column: Column<'a>,
+    alias: Option<Alias<'a>>,
+}
+
 impl<'a> Scope<'a> {
-    /// By their rank.
     fn columns(&self, table: Option<&String>, name: &str) -> Result<Vec<Column<'a>>> {
         let is_own = table.is_some_and(|table| self.relations.iter().any(|relation| relation.name == *table));
         let mut found = Vec::new();
@@ -128,7 +159,6 @@ impl<'a> Scope<'a> {
                 found.push(if is_own { column.clone() } else { column.unqualified() });
             }
         }
-        found.sort_by_key(|column| column.rank);
         Ok(found)
     }
 
@@ -197,9 +227,7 @@ impl<'a> Rewriter<'a> {
         self.mark(&column);
         self.uses.field |= matches!(column.rank, Rank::Field | Rank::Absent);
         self.uses.other_column |= matches!(column.rank, Rank::Declared | Rank::Internal);
-        if let (Rank::Absent, Some(topics), Some(&(source, _))) =
-            (column.rank, self.topics, column.stored.first())
-        {
+        if let (Rank::Absent, Some(topics), Some(source)) = (column.rank, self.topics, column.source()) {
             let advice = topics[source].advice(&self.found.sources[source].topic);
             self.warn(
                 Some(source),
@@ -214,37 +242,27 @@ impl<'a> Rewriter<'a> {
     pub(super) fn document(&mut self, expression: &'a Expr<'a>) -> Result<Term<'a>> {
         match reference(expression) {
             Some((table, name)) if name.eq_ignore_ascii_case("value") => {
-                Ok(self.resolve(table.as_ref(), &name)?.term)
+                Ok(self.resolve(table.as_ref(), &name, Place::Operand)?.term)
             }
             _ => self.term(expression),
         }
     }
 
-    /// An operand of a comparison. In a subquery, `value->>'id' = id` and `id = outer.id` do not mean one column twice.
-    pub(super) fn operand(&mut self, expression: &'a Expr<'a>, other: &Expr<'_>) -> Result<Term<'a>> {
-        if let Some((None, name)) = reference(expression).filter(|(_, name)| is_path_to(other, name))
-            && self.scope().columns(None, &name)?.first().is_some_and(|own| own.rank == Rank::Field)
-        {
-            for scope in self.scopes.iter().rev().skip(1) {
-                if let Some(outer) =
-                    scope.columns(None, &name)?.into_iter().find(|outer| outer.rank == Rank::Declared)
-                {
-                    return Ok(self.bind(outer).term);
-                }
-            }
+    /// An expression in [`Place::Alone`].
+    pub(super) fn whole(&mut self, expression: &'a Expr<'a>) -> Result<Term<'a>> {
+        match reference(expression) {
+            Some((table, name)) => Ok(self.column(table.as_ref(), &name, Place::Alone)?.term),
+            None => self.term(expression),
         }
-        if let (Some((None, name)), Some((Some(_), same))) = (reference(expression), reference(other))
-            && name.eq_ignore_ascii_case(&same)
-            && let Some(absent) =
-                self.scope().columns(None, &name)?.into_iter().next().filter(|own| own.rank == Rank::Absent)
-        {
-            return Ok(self.bind(absent).term);
-        }
-        self.term(expression)
     }
 
-    pub(super) fn column(&mut self, table: Option<&String>, name: &str) -> Result<Column<'a>> {
-        let column = self.resolve(table, name)?;
+    pub(super) fn column(
+        &mut self,
+        table: Option<&String>,
+        name: &str,
+        place: Place<'_>,
+    ) -> Result<Column<'a>> {
+        let column = self.resolve(table, name, place)?;
         for (source, _) in column.stored.iter().filter(|_| column.rank == Rank::Declared) {
             if self.topics.is_some_and(|topics| topics[*source].has_field(name)) {
                 self.warn(Some(*source), &format!("{name} is a column of every topic. The value's field of that name is value->>'{name}'"));
@@ -253,58 +271,78 @@ impl<'a> Rewriter<'a> {
         Ok(column)
     }
 
-    fn resolve(&mut self, table: Option<&String>, name: &str) -> Result<Column<'a>> {
-        // A field that is used only if nothing else has the name. In the survey, any may turn out to be absent.
-        let mut fallback = None::<Column<'a>>;
-        for level in (0..self.scopes.len()).rev() {
-            let scope = &self.scopes[level];
-            let columns = scope.columns(table, name)?;
-            let alias = scope
-                .aliases
-                .iter()
-                .find(|alias| table.is_none() && alias.name.eq_ignore_ascii_case(name))
-                .cloned();
-            let rank = columns.first().map_or(Rank::Absent, |column| column.rank);
-            let is_preferred = alias.as_ref().is_some_and(|alias| scope.prefers(alias));
+    /// In the order of SQL's scoping.
+    fn candidates(&self, table: Option<&String>, name: &str) -> Result<Vec<Candidate<'a>>> {
+        let mut all = Vec::<Candidate<'a>>::new();
+        for (level, scope) in self.scopes.iter().enumerate().rev() {
+            let columns = match scope.columns(table, name) {
+                // An inner candidate hides the ambiguity.
+                Err(_) if all.iter().any(|inner| inner.column.rank != Rank::Absent) => break,
+                columns => columns?,
+            };
             if let Some(alias) =
-                alias.as_ref().filter(|_| rank == Rank::Absent || rank == Rank::Field && is_preferred)
+                scope.aliases.iter().find(|alias| table.is_none() && alias.name.eq_ignore_ascii_case(name))
             {
-                let term = self.alias(alias, level);
-                return Ok(fallback
-                    .filter(|_| self.topics.is_none())
-                    .unwrap_or_else(|| Column::new(name, term)));
+                let is_preferred = scope.prefers(alias) && !columns.iter().any(Column::describes_item);
+                let rank = if is_preferred { Rank::PreferredAlias } else { Rank::Alias };
+                // An aggregate would count the rows of the subquery.
+                let term = if level + 1 < self.scopes.len() && (alias.uses.aggregate || alias.uses.window) {
+                    alias.term.named(alias.label.clone())
+                } else {
+                    alias.term.clone()
+                };
+                let column = Column { rank, ..Column::new(name, term) };
+                all.push(Candidate { level, column, alias: Some(alias.clone()) });
             }
-            if self.topics.is_none() && rank != Rank::Declared {
-                columns.iter().for_each(|column| self.mark(column));
-            }
-            let Some((column, others)) = columns.split_first() else { continue };
-            if rank == Rank::Absent || rank == Rank::Field && self.topics.is_none() {
-                fallback.get_or_insert_with(|| column.clone());
-                continue;
-            }
-            if others.iter().any(|other| other.rank == rank) && (fallback.is_none() || self.topics.is_some())
-            {
-                return refuse(format!("ambiguous column name: {name}. Put its table in front of it"));
-            }
-            if let Some(absent) = fallback.clone().filter(|_| self.topics.is_some()) {
-                // Only a condition is likely to refer to an outer query.
-                if !self.scope().is_joining {
-                    break;
-                }
-                let warning = format!(
-                    "{name} means the outer column, as no record that was read has that field: put its table in front of it"
-                );
-                self.warn(absent.stored.first().map(|(source, _)| *source), &warning);
-            }
-            if table.is_none() {
-                self.question(column, others, alias.as_ref(), level)?;
-            }
-            self.mark(column);
-            return Ok(
-                self.bind(fallback.filter(|_| self.topics.is_none()).unwrap_or_else(|| column.clone()))
-            );
+            all.extend(columns.into_iter().map(|column| Candidate { level, column, alias: None }));
         }
-        fallback.map(|column| self.bind(column)).map_or_else(|| refuse(self.unknown(table, name)), Ok)
+        all.sort_by_key(|one| (Reverse(one.level), one.column.rank));
+        Ok(all)
+    }
+
+    /// True if a field leaves its name to a candidate of an outer query.
+    fn yields(&self, own: &Candidate<'_>, outer: &Candidate<'_>, place: Place<'_>) -> bool {
+        let name = &own.column.name;
+        match (own.column.rank, place) {
+            _ if outer.column.rank == Rank::Absent => false,
+            // Neither `value->>'id' = id` nor `id = outer.id` compares a column with itself.
+            (Rank::Field, Place::ComparedWith(peer)) => {
+                outer.column.rank == Rank::Declared && is_path_to(peer, name)
+            }
+            (Rank::Absent, Place::ComparedWith(peer)) => {
+                reference(peer).is_none_or(|(_, other)| !other.eq_ignore_ascii_case(name))
+            }
+            // Alone, an outer column would be the same for all rows of the topic.
+            (Rank::Absent, Place::Operand) => true,
+            _ => false,
+        }
+    }
+
+    fn resolve(&mut self, table: Option<&String>, name: &str, place: Place<'_>) -> Result<Column<'a>> {
+        let all = self.candidates(table, name)?;
+        let (yielded, kept): (Vec<_>, Vec<_>) = all.iter().partition(|own| {
+            table.is_none()
+                && all.iter().any(|outer| outer.level < own.level && self.yields(own, outer, place))
+        });
+        let Some((chosen, rivals)) = kept.split_first() else { return refuse(self.unknown(table, name)) };
+        let is_unsure = |one: &Candidate<'_>| {
+            one.column.rank == Rank::Absent || one.column.rank == Rank::Field && self.topics.is_none()
+        };
+        let is_tied =
+            |rival: &&Candidate<'_>| (rival.level, rival.column.rank) == (chosen.level, chosen.column.rank);
+        if !is_unsure(chosen) && rivals.iter().any(is_tied) {
+            return refuse(format!("ambiguous column name: {name}. Put its table in front of it"));
+        }
+        if self.topics.is_none() {
+            // The survey loads each candidate that can still win.
+            let unsure = kept.iter().take_while(|one| is_unsure(one)).count();
+            kept.iter().take(unsure + 1).for_each(|one| self.mark(&one.column));
+        } else if table.is_none()
+            && let Some((source, meaning)) = self.doubt(chosen, rivals, &yielded)
+        {
+            self.warn(source, &format!("{name} means {meaning}"));
+        }
+        Ok(self.bind(chosen.column.clone()))
     }
 
     /// The first topic in a scope that is known to have a field.
@@ -316,75 +354,66 @@ impl<'a> Rewriter<'a> {
             .find(|source| self.topics.is_some_and(|topics| topics[*source].has_field(name)))
     }
 
-    fn alias(&mut self, alias: &Alias<'a>, level: usize) -> Term<'a> {
-        let name = &alias.name;
-        if let Some(source) = self
-            .source_with(level, name)
-            .filter(|_| !alias.uses.aggregate && !is_path_to(alias.written, name))
+    /// Describes the chosen candidate, with the source concerned, if the user may have meant another.
+    fn doubt(
+        &self,
+        chosen: &Candidate<'a>,
+        rivals: &[&Candidate<'a>],
+        yielded: &[&Candidate<'a>],
+    ) -> Option<(Option<usize>, &'static str)> {
+        let Candidate { level, column, alias } = chosen;
+        if let Some(absent) = yielded.iter().find(|one| one.column.rank == Rank::Absent && one.level > *level)
         {
-            self.warn(
-                Some(source),
-                &format!("{name} means the alias. The field of that name needs its table in front of it"),
-            );
+            let meaning =
+                "the outer column, as no record that was read has that field: put its table in front of it";
+            return Some((absent.column.source(), meaning));
         }
-        // An aggregate would count the rows of the subquery.
-        if level + 1 < self.scopes.len() && (alias.uses.aggregate || alias.uses.window) {
-            alias.term.named(alias.label.clone())
-        } else {
-            alias.term.clone()
+        // A field that could not win was not loaded, and so is not among the rivals.
+        let hides_field =
+            |meaning| self.source_with(*level, &column.name).map(|source| (Some(source), meaning));
+        let mut beside = self.scopes[*level].relations.iter().flat_map(|relation| &relation.columns);
+        match (column.rank, alias) {
+            (_, Some(alias)) if !alias.uses.aggregate && !is_path_to(alias.written, &column.name) => {
+                hides_field("the alias. The field of that name needs its table in front of it")
+            }
+            (Rank::Declared, _)
+                if column.stored.is_empty()
+                    && !beside.any(|other| other.is_merged && other.name == column.name) =>
+            {
+                hides_field("the column of another table. The field needs its table in front of it")
+            }
+            (Rank::Field, _) if rivals.iter().any(|rival| self.competes(chosen, rival)) => {
+                Some((column.source(), "the field, and not the alias or other column of that name"))
+            }
+            (Rank::Internal, _)
+                if rivals.iter().filter_map(|rival| rival.alias.as_ref()).any(|alias| alias.uses.path) =>
+            {
+                Some((None, "the column of the table function, and not the alias: rename the alias"))
+            }
+            _ => None,
         }
     }
 
-    /// Warns if the user may have meant something else than this column.
-    fn question(
-        &mut self,
-        column: &Column<'a>,
-        others: &[Column<'a>],
-        alias: Option<&Alias<'a>>,
-        level: usize,
-    ) -> Result<()> {
-        let name = &column.name;
-        if column.rank == Rank::Declared
-            && column.stored.is_empty()
-            && let Some(source) = self.source_with(level, name)
-        {
-            let is_merged = |relation: &Relation<'_>| {
-                relation.columns.iter().any(|other| other.is_merged && other.name == *name)
-            };
-            if !self.scopes[level].relations.iter().any(is_merged) {
-                self.warn(
-                    Some(source),
-                    &format!(
-                        "{name} means the column of another table. The field needs its table in front of it"
-                    ),
-                );
+    /// True if the rival would make as much sense as the field.
+    fn competes(&self, field: &Candidate<'a>, rival: &Candidate<'a>) -> bool {
+        let scope = &self.scopes[field.level];
+        if rival.level < field.level {
+            // Who reads a topic by paths may not expect its fields as columns.
+            let has_paths = self.found.sources.iter().any(|any| any.columns.contains(&Stored::Value));
+            // The same goes for a condition such as `key = id`.
+            let has_others =
+                field.column.source().is_some_and(|own| self.found.sources[own].columns.len() > 1);
+            return (has_paths || scope.is_joining && has_others)
+                && (rival.column.rank == Rank::Declared || rival.alias.is_some());
+        }
+        match rival.alias.as_ref().map(|alias| alias.uses) {
+            None => rival.column.describes_item(),
+            Some(Uses { aggregate: true, .. }) => false,
+            Some(Uses { field: true, .. }) => {
+                scope.stage == Stage::Grouping && rival.column.term.sql != field.column.term.sql
             }
+            Some(Uses { other_column, .. }) => other_column,
         }
-        let Some(&(source, _)) = column.stored.first().filter(|_| column.rank == Rank::Field) else {
-            return Ok(());
-        };
-        let mut is_doubtful = alias
-            .is_some_and(|Alias { uses, .. }| uses.other_column && !uses.field && !uses.aggregate)
-            || self.scopes[level].stage == Stage::Grouping
-                && alias.is_some_and(|alias| {
-                    alias.uses.field && !alias.uses.aggregate && alias.term.sql != column.term.sql
-                })
-            || name != "id" && others.iter().any(|other| other.rank == Rank::Internal);
-        // Who reads a topic by paths may not expect its fields as columns.
-        for outer in self.scopes[..level]
-            .iter()
-            .filter(|_| self.found.sources.iter().any(|any| any.columns.contains(&Stored::Value)))
-        {
-            is_doubtful |= outer.columns(None, name)?.iter().any(|other| other.rank == Rank::Declared)
-                || outer.aliases.iter().any(|alias| alias.name.eq_ignore_ascii_case(name));
-        }
-        if is_doubtful {
-            self.warn(
-                Some(source),
-                &format!("{name} means the field, and not the alias or other column of that name"),
-            );
-        }
-        Ok(())
     }
 
     fn unknown(&self, table: Option<&String>, name: &str) -> String {
@@ -409,16 +438,28 @@ impl<'a> Rewriter<'a> {
         text
     }
 
-    pub(super) fn question_order(&mut self, term: &Term<'a>) {
-        if term.kind == Type::Text && term.traits.is_inferred && term.document.is_mostly_ordered() {
-            let warning = "a field is ordered as text, as not all its values are numbers or durations: convert it with CAST";
+    pub(super) fn question_order(&mut self, term: &Term<'a>, peer: &Term<'a>) {
+        /// From this width on, a shorter text is taken for a prefix, as of a postal code.
+        const CODE_WIDTH: usize = 5;
+        // Numerals of one width have the same order as texts and as numbers.
+        let other = peer.quoted().map(str::len).or_else(|| peer.document.width());
+        let is_clear = term.document.width().is_some_and(|own| {
+            other == Some(own) || own >= CODE_WIDTH && peer.quoted().is_some_and(|text| text.len() < own)
+        });
+        if !is_clear
+            && term.kind == Type::Text
+            && term.traits.is_inferred
+            && term.document.is_mostly_ordered()
+        {
+            let warning =
+                "a field of strings is ordered as text, so '10' is before '9': choose its type with CAST";
             self.warn(term.document.source(), warning);
         }
     }
 
     /// Notes a text that is sorted.
     pub(super) fn note_sorted(&mut self, term: &Term<'a>) {
-        self.question_order(term);
+        self.question_order(term, term);
         self.found.sorted.extend(term.origin.clone().filter(|_| term.kind == Type::Text));
     }
 }

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use sqlite3_parser::ast::{
-    CompoundOperator, Distinctness, Expr, OneSelect, ResultColumn, Select, SortedColumn,
+    CompoundOperator, Distinctness, Expr, OneSelect, ResultColumn, Select, SortOrder, SortedColumn,
 };
 
 use super::expression::collate;
 use super::from::alias;
-use super::names::{Alias, Column, Rank, Scope, Stage, reference};
+use super::names::{Alias, Column, Place, Rank, Scope, Stage, reference};
+use super::term::MONTHS_NEED_DATE;
 use super::unify::unify;
 use super::{Result, Rewriter, Term, Type, clause, narrow, optional, refuse};
 use crate::syntax::folded;
@@ -163,7 +164,7 @@ impl<'a> Rewriter<'a> {
             return self.numbered(outputs, number, purpose);
         }
         // SQLite would take the alias of a number for a position.
-        Ok(Some(self.term(value)?).filter(|term| term.literal.is_none()).unwrap_or_else(Term::null))
+        Ok(Some(self.whole(value)?).filter(|term| term.literal.is_none()).unwrap_or_else(Term::null))
     }
 
     pub(super) fn order(
@@ -175,7 +176,10 @@ impl<'a> Rewriter<'a> {
         for SortedColumn { expr, order, nulls } in columns.unwrap_or_default() {
             let term = term(self, expr)?;
             self.note_sorted(&term);
-            for key in term.unmixed().into_iter().chain([term.ordered()]) {
+            // Words follow the numbers in both directions, so that the first value is that of `min` or `max`.
+            let unmixed =
+                term.unmixed().filter(|own| !own.kind.is_number() || *order == Some(SortOrder::Desc));
+            for key in unmixed.into_iter().chain([term.ordered()]) {
                 keys.push(format!("{}{}{}", key.sql, optional(order.as_ref()), optional(nulls.as_ref())));
             }
         }
@@ -386,7 +390,7 @@ impl<'a> Rewriter<'a> {
             let outer = std::mem::take(&mut self.uses);
             let (name, term) = self.output(written, purpose)?;
             if term.kind == Type::Months {
-                return refuse("an interval of months or years can only be added to a date");
+                return refuse(MONTHS_NEED_DATE);
             }
             let (label, uses) = (self.label("result"), std::mem::replace(&mut self.uses, outer));
             aliases.extend(given.as_ref().map(|name| Alias {
@@ -409,7 +413,7 @@ impl<'a> Rewriter<'a> {
     /// A result column with the name that it has without an alias.
     fn output(&mut self, written: &'a Expr<'a>, purpose: Purpose) -> Result<(String, Term<'a>)> {
         if let Some((table, name)) = reference(written) {
-            let column = self.column(table.as_ref(), &name)?;
+            let column = self.column(table.as_ref(), &name, Place::Alone)?;
             return Ok((
                 if purpose == Purpose::Result && self.topics.is_some() { column.name } else { name },
                 column.term,

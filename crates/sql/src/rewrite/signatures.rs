@@ -4,9 +4,9 @@
 
 use super::term::{CLOCK, DURATION, TIMESTAMP};
 use super::{Term, Type};
-use crate::functions::time::{DAY, parse};
+use crate::functions::time::parse;
 use crate::seen::{CODE, NUMBERS, NUMERALS};
-use klamm_schema::value::time::{Kind, Temporal};
+use klamm_schema::value::time::{DAY, Kind, Temporal};
 
 /// What an argument has to be, and what it is converted to.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -21,7 +21,7 @@ pub enum Type {
     /// [Packed](crate::functions::exact), with the decimal places to show at least.
     Decimal(u8),
     Text,
-    /// Texts that are all numbers.
+    /// Texts that are ordered as numbers.
     Numeral,
     Blob,
     /// As [text](crate::functions::time).
@@ -38,6 +38,7 @@ pub enum Type {
 pub const TIMESTAMP: Temporal = Kind::Utc.with_digits(0);
 pub const DURATION: Temporal = Kind::Duration.with_digits(0);
 pub const CLOCK: Temporal = Kind::TimeOfDay.with_digits(0);
+pub const MONTHS_NEED_DATE: &str = "an interval of months or years can only be added to a date";
 
 impl Type {
     pub const MILLISECONDS: Self = Self::Epoch(Kind::Utc.with_digits(3));
@@ -121,6 +122,10 @@ pub struct Term<'a> {
     pub embedded: Option<Json>,
     /// The same arithmetic on decimals, in case that the result meets one; or the bytes of a binary integer.
     pub exact: Option<Box<Self>>,
+    /// True if it has a conversion that refuses some values.
+    pub can_fail: bool,
+    /// For the call of a date function, the SQL that gives NULL for a value that is no time.
+    pub lenient: Option<String>,
 }
 
 impl Term<'_> {
@@ -143,7 +148,7 @@ impl Term<'_> {
 
     /// The same value, as a column or a subquery.
     pub fn named(&self, sql: String) -> Self {
-        Self { sql, literal: None, exact: None, ..self.clone() }
+        Self { sql, literal: None, exact: None, lenient: None, ..self.clone() }
     }
 
     pub fn wrap(&self, before: &str, after: &str, kind: Type) -> Self {
@@ -151,13 +156,17 @@ impl Term<'_> {
             .origin
             .clone()
             .map(|Origin { table, sql }| Origin { table, sql: format!("{before}{sql}{after}") });
-        Self { origin, ..Self::new(format!("{before}{}{after}", self.sql), kind) }
+        Self { origin, can_fail: self.can_fail, ..Self::new(format!("{before}{}{after}", self.sql), kind) }
     }
 
     /// Like [`Self::wrap`], for what is still the same value.
     pub fn map(&self, before: &str, after: &str) -> Self {
         let Self { sql, origin, .. } = self.wrap(before, after, self.kind);
         Self { origin, ..self.named(sql) }
+    }
+
+    pub fn fallible(self) -> Self {
+        Self { can_fail: true, ..self }
     }
 
     pub fn loose(mut self, is_loose: bool) -> Self {
@@ -226,7 +235,7 @@ impl Term<'_> {
             &format!(", {}, {})", u8::from(skips_words), u8::from(drops_unit)),
             kind,
         );
-        Self { traits: Traits { is_inferred: traits.is_inferred, ..Traits::default() }, ..number }
+        Self { traits: Traits { is_inferred: traits.is_inferred, ..Traits::default() }, ..number.fallible() }
     }
 
     pub fn decimal(&self) -> Self {
@@ -254,7 +263,12 @@ impl Term<'_> {
 
     /// Calls a function that takes a time and its type.
     pub fn timed(&self, function: &str, time: Temporal, kind: Type) -> Self {
-        self.wrap(&format!("klamm_{function}("), &format!(", {}, {})", time.kind as u8, time.digits), kind)
+        let call = self.wrap(
+            &format!("klamm_{function}("),
+            &format!(", {}, {})", time.kind as u8, time.digits),
+            kind,
+        );
+        if matches!(function, "iso" | "plausible") { call } else { call.fallible() }
     }
 
     /// The time after so many ticks of this length. A value that is no number stays as it is.
@@ -304,9 +318,10 @@ impl Term<'_> {
         self.with_collation(self.traits.collation.unwrap_or(&format!("klamm_{name}")))
     }
 
-    /// SQLite gives an expression the collation of any part of it, even of a condition.
-    pub fn inherits_collation(&self) -> bool {
-        self.literal.is_none() && self.sql.contains(" COLLATE ")
+    /// SQLite gives an expression the collation of any part of it, even of a condition. A constant has no such part,
+    /// nor has a term with an origin.
+    pub fn may_inherit_collation(&self) -> bool {
+        self.literal.is_none() && (self.origin.is_none() || self.traits.collation.is_some())
     }
 
     /// Equal values of its type are equal for SQLite, in groups and sets.
@@ -314,7 +329,7 @@ impl Term<'_> {
         match self.kind {
             Type::Time(time) if !time.kind.is_instant() => self.collated("length"),
             Type::Time(time) if time.kind != Kind::Date => self.collated("time"),
-            Type::Text | Type::Numeral if self.inherits_collation() => {
+            Type::Text | Type::Numeral if self.may_inherit_collation() => {
                 self.with_collation(self.traits.collation.unwrap_or("binary"))
             }
             Type::Integer | Type::Real | Type::Any if self.traits.is_mixed && !self.traits.has_numerals => {

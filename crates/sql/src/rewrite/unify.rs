@@ -5,6 +5,7 @@ use super::term::Traits;
 use super::{Result, Term, Type, refuse};
 use crate::columns::is_json;
 use crate::functions::is_word;
+use crate::seen::INTEGER_TEXT;
 use klamm_schema::value::time::{Kind, Temporal};
 
 type Terms<'t, 'a> = [&'t mut Term<'a>];
@@ -133,6 +134,14 @@ fn times(
 fn others(terms: &mut Terms<'_, '_>, mut traits: Traits, are_compared: bool) -> (Type, Traits) {
     each(terms, |term| term.clone().stored());
     let has = |terms: &Terms<'_, '_>, kind| terms.iter().any(|term| term.kind == kind);
+    if terms.iter().any(|term| term.kind.is_number() || term.kind == Type::Numeral) {
+        // Among numbers, strings of whole numbers are no codes.
+        for term in terms.iter_mut().filter(|term| {
+            term.kind == Type::Text && term.traits.is_inferred && term.document.kinds() == INTEGER_TEXT
+        }) {
+            term.kind = Type::Numeral;
+        }
+    }
     if terms.iter().all(|term| term.kind.is_number() || term.kind == Type::Numeral) {
         if terms.iter().any(|term| term.kind.scale().is_some()) && !traits.is_mixed {
             each(terms, Term::decimal);

@@ -1,6 +1,8 @@
 //! Names and types in JSON without a schema, standard date syntax, and the table of signatures.
 
-use super::{Batches, batch, difference, rows, run, values};
+use rusqlite::functions::FunctionFlags;
+
+use super::{Batches, Format, batch, difference, rows, run, text, values};
 use crate::database;
 use crate::rewrite::signatures::{is_among, named};
 use crate::supervisor::SHARED;
@@ -20,7 +22,17 @@ fn topics() -> Batches {
     let records: Vec<_> =
         keys.iter().zip(orders).map(|(key, value)| (0, Some(&key[..]), Some(value.as_bytes()))).collect();
     let other = batch(&[(0, Some(b"a"), Some(br#"{"qty":7,"id":"100","note":"x"}"#))]);
-    vec![("t", 0, batch(&records)), ("u", 0, other), ("binary", 0, batch(&[(0, Some(b"a"), Some(b"\xff"))]))]
+    let films = [
+        r#"{"title":"1984","zip":"1010","age":"30s","column1":1,"actors":[{"id":7},{"id":7}]}"#,
+        r#"{"title":"300","zip":"8020","age":"20s","column1":2}"#,
+    ];
+    let films = batch(&films.map(|value| (0, None, Some(value.as_bytes()))));
+    vec![
+        ("films", 0, films),
+        ("t", 0, batch(&records)),
+        ("u", 0, other),
+        ("binary", 0, batch(&[(0, Some(b"a"), Some(b"\xff"))])),
+    ]
 }
 
 /// Each line has a query, `=>`, and what [`difference`] expects.
@@ -53,6 +65,14 @@ async fn a_field_is_a_column_in_every_query() {
         select count(*) from t where status in (select status from u where offset = 0) => 0; warning: status is NULL
         select count(*) from t where exists (select 1 from u where offset = 0 and status = t.status) => 0; warning: status is NULL
         select count(*) from t where exists (select 1 from u where offset = 0 and status = 'PAID') => 2; warning: the outer column
+        with w(id) as (values (9)) select id from w where exists (select 1 from t where offset < id) => 9; warning: id means the field
+        select a.value->>'id' as id, count(*) from films, json_each(actors) a group by id => 7|2
+        select a.value->>'id' as type from films, json_each(actors) a where type = 'object' => 7 7; warning: type means the column
+        select count(*) from t natural join (select id from u) => 1
+        select title from films natural join (values (2)) => 300
+        select count(*) from u natural join (select 1 as rare) where u.offset = 0 => 1; warning: with USING
+        select (select total - sum(qty * total) from u where offset = 0) from t where id = 101 => -57.0; warning: the outer column
+        select (select max(total) from u where offset = 0 group by status) from t => NULL NULL NULL; warning: total is NULL
         select qty from t, u => error: ambiguous column name: qty
         select totl from t => error: The fields of t are
         select items.price from t => error: items->>'price'
@@ -75,6 +95,14 @@ async fn queries_from_before_fields_were_columns_keep_their_results() {
         select value->>'ms' / 3600000, value->>'at', value->>'fee' from t where offset + 0 = 1 => 492322|2026-03-01T09:00:00.000+0000|120.00
         select count(*) from t where value->>'day' between '2026-01' and '2026-02-31' => 1
         select count(*) from t where date(value->>'us') is null => 3
+        select count(*) from (select date(value->>'us') as d from t where d is null) => 3
+        select max(value->>'title') from films => 300; warning: ordered as text
+        select value->>'zip' from films where value->>'zip' between '1' and '3' => 1010; warning: ordered as text
+        select sum(value->>'title' + value->>'zip'), sum(value->>'title' > 400) from films => 11314|1
+        select value->>'age' from films where value->>'age' >= '30' => 30s; warning: compared as text
+        select value->>'code' from t order by 1 => 200 404 timeout
+        select cast(value->>'title' as numeric) / 100 from films => 19 3; warning: divided as integers
+        select count(*) from t where date(value->>'us') > '2026-01-01' and offset + 0 < 2 => 0
         select timestamp 'time' from u => 0",
     )
     .await;
@@ -213,6 +241,37 @@ async fn describe_lists_the_columns_with_their_types() {
         "items->>0->>'price'|real|values",
     ] {
         assert!(listed.iter().any(|listed| listed == row), "{row}: {listed:?}");
+    }
+}
+
+#[tokio::test]
+async fn json_lines_embed_the_arrays_of_fields() {
+    let table = run("select tags, note from t", values(&[br#"{"tags":["a"],"note":"[1]"}"#])).await;
+    assert_eq!(text(&table, Format::Jsonl).trim(), r#"{"tags":["a"],"note":"[1]"}"#);
+}
+
+#[test]
+fn the_authorizer_denies_what_the_rewrite_should_never_write() {
+    let mut database = database::open(SHARED).expect("a database");
+    database.execute_batch("CREATE TABLE topic0 (value); ANALYZE").expect("a table");
+    // The build of SQLite may lack them.
+    for name in ["load_extension", "fts3_tokenizer"] {
+        database.create_scalar_function(name, 1, FunctionFlags::default(), |_| Ok(0)).expect("a function");
+    }
+    database::restrict(&mut database).expect("an authorizer");
+    database.prepare("select abs(item.value) from topic0, json_each(topic0.value) item").expect("allowed");
+    for sql in [
+        "select load_extension('x')",
+        "select fts3_tokenizer('x')",
+        "select sql from sqlite_schema",
+        "select count(*) from SQLITE_MASTER",
+        "select * from sqlite_stat1",
+        "select count(*) from pragma_function_list",
+        "pragma query_only = off",
+        "delete from topic0",
+    ] {
+        let error = database.prepare(sql).expect_err(sql).to_string();
+        assert!(error.contains("not authorized") || error.contains("prohibited"), "{sql}: {error}");
     }
 }
 
