@@ -141,7 +141,8 @@ def test_produce_takes_the_type_of_the_newest_record(kafka: Kafka, subject: str)
     named = "--reader-property=value.schema.full.name=B"
     assert "--schema-registry" in produce(kafka, "{}", named)[1]
     assert produce(kafka, '{"n": 7}\nnull', registry, named, "--reader-property=null.marker=null") == (0, "")
-    assert produce(kafka, '{"n": 7}', registry) == (0, "")
+    code, warning = produce(kafka, '{"n": 7}', registry)
+    assert code == 0 and ("not the first message A" in warning if subject == "t-value" else not warning)
     assert [record.value for record in kafka.records("t") if record.value] == [b"\0\0\0\0\x01\x02\x02\x10\x07"] * 2
 
 
@@ -151,3 +152,17 @@ def test_produce_serializes_keys_and_values_or_refuses(kafka: Kafka) -> None:
     assert produce(kafka, "32768\t1.5", *options)[0] == 1
     assert "needs --reader-property parse.key=true" in produce(kafka, "1.5", *options[:2])[1]
     assert [(record.key, record.value) for record in kafka.records("t")] == [(b"\xff\xfe", b"\x3f\xf8" + bytes(6))]
+
+
+def test_consume_warns_of_a_key_deserializer_without_keys(kafka: Kafka) -> None:
+    assert produce(kafka, "a")[0] == 0
+    command = [
+        str(binary()),
+        "consume",
+        "t",
+        "-b",
+        kafka.bootstrap_servers,
+        "--max-messages=1",
+        "--key-deserializer=hex",
+    ]
+    assert "print.key=true" in subprocess.run(command, capture_output=True, text=True, timeout=60, check=True).stderr

@@ -100,7 +100,8 @@ pub fn part_name(part: Part) -> &'static str {
     }
 }
 
-pub(super) fn topic_subject(topic: &str, part: Part) -> String {
+/// The subject under the default strategy.
+pub fn topic_subject(topic: &str, part: Part) -> String {
     format!("{topic}-{}", part_name(part))
 }
 
@@ -173,6 +174,10 @@ impl Encoder {
         }
         let prepared = self.prepare().await?;
         self.prepared.insert(prepared).encode(json)
+    }
+
+    pub fn subject(&self) -> &str {
+        &self.subject
     }
 
     pub async fn prepare(&self) -> Result<Prepared, Error> {

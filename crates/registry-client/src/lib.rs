@@ -23,7 +23,7 @@ use std::io;
 
 pub use decoder::{ByWriter, Decoded, Decoder, Source, Writer};
 pub use deserializer::{Deserialized, Deserializer, as_text, schema_header, stored};
-pub use encoder::{Choice, Encoded, Encoder, Prepared, Target, part_name};
+pub use encoder::{Choice, Encoded, Encoder, Prepared, Target, part_name, topic_subject};
 pub use history::History;
 pub use http::{Client, InProcess};
 use klamm_client::failure::Failure;

@@ -11,6 +11,7 @@ use super::encoder::subject;
 use super::{
     Client, Decoder, Deserialized, Deserializer, Error, Format, Notation, Schema, Target, part_name,
 };
+use klamm_base::error::ErrorCode;
 use klamm_client::cluster::Cluster;
 use klamm_client::reader::{Chunks, Outcome, extents};
 use klamm_protocol::batch::RecordView;
@@ -23,8 +24,9 @@ const FETCH_BYTES: i32 = 64 << 10;
 const BYTES_MAX: usize = 16 << 20;
 const TIME_MAX: Duration = Duration::from_secs(3);
 
-/// A topic's last records, the newest first. They are only read if the registry leaves a choice.
-pub type Recent<'a> = BoxFuture<'a, Vec<RecordView>>;
+/// A topic's last records, the newest first; `None` if they cannot be read. They are only read if the registry leaves
+/// a choice.
+pub type Recent<'a> = BoxFuture<'a, Option<Vec<RecordView>>>;
 
 /// What the user has chosen.
 #[derive(Clone, Debug, Default)]
@@ -45,15 +47,18 @@ pub struct Selection {
 pub fn recent<'a>(cluster: &'a Arc<Cluster>, topic: &'a str) -> Recent<'a> {
     Box::pin(async move {
         let mut records = Vec::new();
-        let _ = tokio::time::timeout(TIME_MAX, Box::pin(read_tails(cluster, topic, &mut records))).await;
+        let read = tokio::time::timeout(TIME_MAX, Box::pin(read_tails(cluster, topic, &mut records))).await;
         records.sort_by_key(|record| Reverse((record.timestamp, record.offset)));
-        records
+        (read == Ok(Some(())) || !records.is_empty()).then_some(records)
     })
 }
 
 async fn read_tails(cluster: &Arc<Cluster>, topic: &str, records: &mut Vec<RecordView>) -> Option<()> {
     // `extents` would wait for a missing topic.
-    cluster.topics(Some(vec![topic.to_owned()])).await.ok()?.first().filter(|found| found.error_code == 0)?;
+    let code = cluster.topics(Some(vec![topic.to_owned()])).await.ok()?.first()?.error_code;
+    if code != 0 {
+        return (code == ErrorCode::UnknownTopicOrPartition.code()).then_some(());
+    }
     let (mut extents, mut room) = (extents(cluster, topic).await.ok()?, BYTES_MAX);
     extents.retain(|extent| extent.start < extent.stable);
     extents.truncate(PARTITIONS_MAX);
@@ -108,13 +113,13 @@ impl Client {
         self: &Arc<Self>,
         topic: &str,
         part: Part,
-        recent: Recent<'_>,
+        records: &[RecordView],
     ) -> Result<Vec<Option<String>>, Error> {
         let mut deserializer =
             Deserializer { decoder: Some(Decoder::guessing(Arc::clone(self))), history: None };
         let mut types = Vec::new();
-        for record in recent.await {
-            match deserializer.read(topic, &record, part, Notation::Confluent).await {
+        for record in records {
+            match deserializer.read(topic, record, part, Notation::Confluent).await {
                 Ok(Deserialized::Registered { writer, .. }) => {
                     types.push(writer.name().map(str::to_owned).or_else(|| writer.schema.parsed.name()));
                 }
@@ -140,10 +145,12 @@ impl Client {
             Some((Target { strategy, message, ..Target::latest(topic, part, schema.format()) }, schema))
         };
         let mut own = if allows(Strategy::TopicName) { self.schema_of(topic, part, -1).await? } else { None };
+        let has_choice =
+            wanted.name.is_none() && own.as_ref().is_none_or(|schema| schema.format() == Format::Protobuf);
+        let records = if has_choice { recent.await } else { Some(Vec::new()) };
         let types = match &wanted.name {
             Some(name) => vec![Some(name.trim().trim_start_matches('.').to_owned())],
-            None if own.as_ref().is_some_and(|schema| schema.format() != Format::Protobuf) => Vec::new(),
-            None => Box::pin(self.types(topic, part, recent)).await?,
+            None => Box::pin(self.types(topic, part, records.as_deref().unwrap_or_default())).await?,
         };
         let parts = format!("{}s of topic {topic}", part_name(part));
         let messages = own.as_ref().map(Schema::messages).unwrap_or_default();
@@ -167,6 +174,13 @@ impl Client {
                 let names = Vec::from_iter(BTreeSet::from_iter(types.into_iter().flatten()));
                 let doubt = (names.len() > 1).then(|| {
                     format!("the last {parts} have the types {}, and the default is {name}", names.join(", "))
+                });
+                // Confluent's tools write the first message, and so a script may expect it.
+                let doubt = doubt.or_else(|| {
+                    let first = messages.first().filter(|first| has_choice && *first != name)?;
+                    Some(format!(
+                        "the default is {name}, as in the last {parts}, and not the first message {first}"
+                    ))
                 });
                 return Ok(Selection { found: found(strategy, Some(name.clone()), schema), doubt });
             }
@@ -196,7 +210,9 @@ impl Client {
             let doubt = types.first().map(|_| {
                 format!("the last {parts} have a schema, but no readable subject was found for them")
             });
-            return Ok(Selection { found: None, doubt });
+            let unread =
+                records.is_none().then(|| format!("the last {parts} could not be read to find their schema"));
+            return Ok(Selection { found: None, doubt: doubt.or(unread) });
         };
         let doubt = (messages.len() > 1).then(|| {
             format!(

@@ -184,7 +184,9 @@ async fn a_writer_takes_the_type_of_the_newest_record_under_any_strategy() {
     let file = json!({"schemaType": "PROTOBUF", "schema": "package p; message A {} message B {}"});
     let (a, b) = (&b"\0\0\0\0\x01\0"[..], &b"\0\0\0\0\x01\x02\x02"[..]);
     for (subject, name, values, expected) in [
-        ("t-value", None, &[&b"text"[..], b][..], Some((Some(b), false))),
+        ("t-value", None, &[&b"text"[..], b][..], Some((Some(b), true))),
+        ("t-value", None, &[a], Some((Some(a), false))),
+        ("t-value", Some("p.B"), &[b], Some((Some(b), false))),
         ("t-value", None, &[b, a], Some((Some(a), true))),
         ("t-value", None, &[a, b], Some((Some(a), true))),
         ("t-value", Some(""), &[b], None),
@@ -202,7 +204,8 @@ async fn a_writer_takes_the_type_of_the_newest_record_under_any_strategy() {
         let batch =
             values.iter().fold(BatchBuilder::new(), |batch, value| batch.record(0, None, Some(value)));
         let batch = BatchView::first(&batch.build()).expect("a batch");
-        let recent = Box::pin(std::future::ready(batch.records().expect("records").flatten().collect()));
+        let recent =
+            Box::pin(std::future::ready(Some(batch.records().expect("records").flatten().collect())));
         let (client, wanted) =
             (mock.client(&[]).await, Wanted { name: name.map(str::to_owned), strategy: None });
         let (selection, mut bytes) = (client.select("t", Part::Value, &wanted, recent).await.ok(), None);
@@ -219,7 +222,7 @@ fn only_record(bytes: &[u8]) -> Recent<'static> {
     let batch = BatchBuilder::new().record(0, Some(bytes), Some(bytes)).build();
     let batch = BatchView::first(&batch).expect("a batch");
     let records: Vec<_> = batch.records().expect("records").flatten().collect();
-    Box::pin(std::future::ready(records))
+    Box::pin(std::future::ready(Some(records)))
 }
 
 #[tokio::test]
@@ -247,5 +250,13 @@ async fn a_schema_that_may_not_be_read_is_a_doubt() {
     .await;
     let client = Mock::start().await.client(&[("schema.registry.url", server.url.as_str())]).await;
     let selection = client.select("t", Part::Key, &Wanted::default(), only_record(SEVEN)).await;
+    assert!(matches!(selection, Ok(Selection { found: None, doubt: Some(_) })));
+}
+
+#[tokio::test]
+async fn records_that_may_not_be_read_are_a_doubt() {
+    let mock = Mock::start().await;
+    let client = mock.client(&[]).await;
+    let selection = client.select("t", Part::Key, &Wanted::default(), Box::pin(async { None })).await;
     assert!(matches!(selection, Ok(Selection { found: None, doubt: Some(_) })));
 }

@@ -4,8 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use serde::Deserialize;
-use serde_json::value::RawValue;
 
 use super::encoding::{Encoding, PARTS};
 use klamm_protocol::batch::RecordView;
@@ -90,12 +88,6 @@ pub(crate) struct Codec {
     /// Failure of the registry. It is not asked again, as each record would wait for its timeout.
     outage: Option<Error>,
     envelopes: [Envelopes; 2],
-}
-
-#[derive(Deserialize)]
-struct Payload<'a> {
-    #[serde(borrow)]
-    payload: &'a RawValue,
 }
 
 pub(super) fn as_chosen(scalar: Scalar, bytes: &[u8], part: Part) -> Result<Content, Error> {
@@ -191,8 +183,7 @@ impl Codec {
     fn envelope(&mut self, side: usize, bytes: &[u8]) -> Option<Content> {
         let envelope = Envelope::of(bytes).filter(|_| self.encodings[side] == Encoding::Automatic)?;
         let (text, resolved) = self.envelopes[side].read(&envelope).ok()?;
-        let payload =
-            |text: &str| Some(serde_json::from_str::<Payload<'_>>(text).ok()?.payload.get().to_owned());
+        let payload = |text: &str| Some(Envelope::split(text)?.payload().to_owned());
         let (payload, resolved) = (Some(payload(&text)?), resolved.as_deref().and_then(payload));
         Some(Content { text, encoding: Encoding::TEXT, schema: None, payload, resolved })
     }

@@ -289,12 +289,15 @@ impl Comparison {
     }
 
     fn order_of_string(&self, text: &str) -> Option<Ordering> {
-        // Only Protobuf's spelling is equal to others: "1d" and "24h" may be codes.
-        let is_in_seconds = || text.strip_suffix('s').and_then(decimal::parse).is_some();
+        // Only Protobuf's spelling is equal to others: "1d", "24h" and "01s" may be codes.
+        let is_padded =
+            [text, &self.text].iter().any(|one| matches!(one.as_bytes(), [b'0', b'0'..=b'9', ..]));
+        let is_in_seconds = || !is_padded && text.strip_suffix('s').and_then(decimal::parse).is_some();
         if let Some(wanted) = self.duration.filter(|_| !self.is_equality() || is_in_seconds()) {
             let order = duration_in(text).map(|found| found.cmp(&wanted));
             // The code "12d" is before "12f".
-            return order.or_else(|| self.is_quoted.then(|| text.cmp(&self.text)));
+            let is_code = self.is_quoted || text.contains(|one: char| one.is_ascii_digit());
+            return order.or_else(|| is_code.then(|| text.cmp(&self.text)));
         }
         match (time_in(text), self.time, &self.number) {
             (Some((kind, found)), Some((other, wanted)), _) if kind == other => Some(found.cmp(&wanted)),

@@ -16,7 +16,7 @@ use klamm_client::producer::Record;
 use klamm_registry::{Part, SchemaId, Strategy};
 use klamm_registry_client::{
     self as registry, Client, Decoder, Encoder, Format, Notation, Recent, Selection, Source, Target, Wanted,
-    part_name,
+    part_name, topic_subject,
 };
 use klamm_schema::value::connect::{Envelope, from_plain, to_base64};
 
@@ -182,7 +182,7 @@ pub(crate) fn type_field(part: Part) -> &'static str {
 pub(crate) fn recent<'a>(cluster: Option<&'a Arc<Cluster>>, topic: &'a str) -> Recent<'a> {
     match cluster {
         Some(cluster) => registry::recent(cluster, topic),
-        None => Box::pin(async { Vec::new() }),
+        None => Box::pin(async { None }),
     }
 }
 
@@ -290,19 +290,20 @@ impl Draft {
         }
         let wanted = Wanted { name: self.form.get(type_field(part)).map(str::to_owned), strategy: None };
         let recent = match copied {
-            Some((original, _)) => Box::pin(std::future::ready(vec![original.read.record.clone()])),
+            Some((original, _)) => Box::pin(std::future::ready(Some(vec![original.read.record.clone()]))),
             None => recent(self.cluster.as_ref(), &self.topic),
         };
         let Selection { found, doubt } = client.select(&self.topic, part, &wanted, recent).await?;
         let (target, _) = found.ok_or_else(|| {
-            let subject = format!("{}-{}", self.topic, part_name(part));
+            let subject = topic_subject(&self.topic, part);
             Error::not_found(format!(
                 "there is no subject {subject:?}. Register a schema, name a type, or choose another encoding"
             ))
         })?;
-        warnings.extend(doubt.map(|doubt| format!("Name the {} type: {doubt}.", part_name(part))));
         // A copy becomes another message only on request.
         let kept = message.filter(|_| wanted.name.is_none() && target.format == Format::Protobuf);
+        let doubt = doubt.filter(|_| kept.is_none());
+        warnings.extend(doubt.map(|doubt| format!("Name the {} type: {doubt}.", part_name(part))));
         let target = Target { notation, message: kept.or(target.message), ..target };
         match Encoder::new(Arc::clone(client), target.clone(), None)?.encode(text).await {
             Err(error @ registry::Error::Invalid(_)) if self.is_scripted && target.format == Format::Avro => {

@@ -472,8 +472,13 @@ proptest! {
 
 #[test]
 fn a_quoted_code_that_resembles_a_duration_is_ordered_with_text() {
-    let read = read(b"", r#"{"seat": "12f", "took": "120s"}"#);
-    check(&read, "field", r#"seat > "12d"; took > "5s""#, r#"seat < "12d""#);
+    let read = read(b"", r#"{"seat": "12f", "row": "01s", "took": "120s"}"#);
+    check(
+        &read,
+        "field",
+        r#"seat > "12d"; seat >= 12d; took > "5s"; row = 01s"#,
+        r#"seat < "12d"; row = "1s""#,
+    );
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! Formats of the console consumers (`DefaultMessageFormatter` and others).
 
 use std::borrow::Cow;
+use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -81,7 +82,17 @@ impl Format {
         extend(&mut properties, &self.formatter_property);
         extend(&mut properties, &self.property);
         let plain = self.registry.clone().map(|client| Schemas::plain(client, &properties));
-        Formatter::new(self.formatter.as_deref().unwrap_or(default), properties, plain).await
+        let formatter =
+            Formatter::new(self.formatter.as_deref().unwrap_or(default), properties, plain).await?;
+        if self.key_deserializer.is_some()
+            && matches!(&formatter, Formatter::Default(columns) if !columns.key)
+        {
+            writeln!(
+                io::stderr(),
+                "Warning: --key-deserializer has no effect without --formatter-property print.key=true"
+            )?;
+        }
+        Ok(formatter)
     }
 }
 

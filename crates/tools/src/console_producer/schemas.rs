@@ -98,8 +98,11 @@ impl Schemas {
                 )));
             }
             if let Some(doubt) = doubt {
-                let effect = if found.is_none() { ", so keys are written as text" } else { "" };
-                writeln!(io::stderr(), "Warning: {doubt}{effect}: {choice}")?;
+                let advice = match found {
+                    Some(_) => format!(": {choice}"),
+                    None => format!(", so keys are written as text: {choice}, or add --key-serializer text"),
+                };
+                writeln!(io::stderr(), "Warning: {doubt}{advice}")?;
             }
             if let Some((target, _)) = found {
                 both[side] = Serializer::Encoded(Box::new(Encoder::new(Arc::clone(client), target, None)?));

@@ -10,7 +10,7 @@ use crate::ui::{self, Tone, json};
 use crate::visit::Visit;
 use klamm_client::reader::Outcome;
 use klamm_registry::Part;
-use klamm_registry_client::part_name;
+use klamm_registry_client::{part_name, topic_subject};
 
 /// Characters of a key or value in a list.
 const PREVIEW_MAX: usize = 200;
@@ -65,7 +65,7 @@ impl View<'_> {
     fn badges(self, field: &Field, part: Part) -> Markup {
         html! {
             @if let Some(id) = &field.schema_id {
-                @let subject = format!("{}-{}", self.topic, part_name(part));
+                @let subject = topic_subject(self.topic, part);
                 @let page = self.visit.console.external_registry.is_none().then(|| url("/schemas", &[("id", id), ("subject", &subject)]));
                 a.badge.info href=[page] { "schema " (clipped(id, 8)) }
             }

@@ -23,7 +23,7 @@ use crate::visit::Visit;
 use klamm_client::cluster::Cluster;
 use klamm_client::producer::{Producer, ProducerConfig, Record, partition_for_key};
 use klamm_registry::Part;
-use klamm_registry_client::{Selection, Wanted, part_name};
+use klamm_registry_client::{Selection, Wanted, part_name, topic_subject};
 use klamm_schema::json::Dialect;
 use klamm_security::acl::Operation;
 
@@ -145,7 +145,7 @@ async fn samples(visit: &Visit, topic: &Topic) -> Result<Form> {
 async fn warn_of_unused_schemas(visit: &Visit, topic: &str, form: &Form) {
     let Some(registry) = visit.registry() else { return };
     for (part, parameter) in PARTS.into_iter().zip(encoding::PARAMETERS) {
-        let (name, subject) = (part_name(part), format!("{topic}-{}", part_name(part)));
+        let (name, subject) = (part_name(part), topic_subject(topic, part));
         if form.get(name).is_some()
             && form.get(parameter).is_none()
             && registry.get::<Vec<i32>>(&["subjects", &subject, "versions"], &[]).await.is_ok()
