@@ -21,7 +21,7 @@ from klamm import Broker, Kafka, Lab, LabError
 from klamm.binary import binary
 
 HERE = Path(__file__).parent
-DOCS = HERE.resolve().parents[1] / "docs/develop"
+DOCS = HERE.resolve().parents[1] / "docs/reference"
 Result = subprocess.CompletedProcess[str]
 
 
@@ -357,6 +357,39 @@ def test_a_topic_that_differs_from_the_file_is_reported(kafka: Kafka, tmp_path: 
 THREE = "topics: { t: { records: [{ value: a }, { value: b }, { value: c }] } }"
 
 
+def test_offsets_are_committed_only_with_their_records(kafka: Kafka, tmp_path: Path) -> None:
+    seed(kafka, tmp_path, THREE).check_returncode()
+    (tmp_path / "t.jsonl").write_text('{"partition":0,"value":"old"}\n')
+    text = (
+        "topics: { t: { partitions: 2, records: t.jsonl } }\n"
+        "groups: { g: { t: { 0: 1, 1: 0 } }, late: { t: end }, early: { t: start } }"
+    )
+    done = seed(kafka, tmp_path, text)
+    assert done.returncode == 0 and "were not committed" in done.stderr and "klamm dump" in done.stderr
+    assert [committed(kafka, group, "t", 0) >= 0 for group in ("g", "late", "early")] == [False, False, True]
+
+    with (tmp_path / "t.jsonl").open("ab") as records:
+        records.write(dump(kafka, tmp_path / "live")["t.jsonl"])
+    output(kafka, "topics", "--delete", "--topic", "t")
+    assert seed(kafka, tmp_path, text).stderr == ""
+    assert [message.value() for message in read(kafka, "t", 1, 4)] == [b"old", b"a", b"b", b"c"]
+    assert committed(kafka, "g", "t", 0) == 1
+
+
+def test_subjects_of_the_cluster_give_warnings_and_stable_reruns(kafka: Kafka, tmp_path: Path) -> None:
+    first = "{ schema: { type: record, name: R, fields: [{ name: id, type: int }] } }"
+    second = "{ schema: { type: record, name: R, fields: [] } }"
+    seed(kafka, tmp_path, f"schemas: {{ t-value: {first}, u-R: {first}, v-w-value: {first} }}").check_returncode()
+    for topic, warns in [("u", True), ("v-w", True), ("v", False)]:
+        done = seed(kafka, tmp_path, f"topics: {{ {topic}: {{ records: [{{ value: a }}] }} }}")
+        assert (done.returncode, "is not encoded" in done.stderr) == (0, warns)
+
+    encoded = "topics: { t: { value_encoding: schema, records: [{ value: { id: 1 } }] } }"
+    for text in [encoded, f"schemas: {{ t-value: {{ versions: [{first}, {second}] }} }}", encoded]:
+        assert seed(kafka, tmp_path, text).stderr == ""
+    assert ends(kafka, "t") == [1]
+
+
 def test_new_partitions_do_not_look_like_an_interrupted_seed(kafka: Kafka, tmp_path: Path) -> None:
     seed(kafka, tmp_path, THREE).check_returncode()
     output(kafka, "topics", "--alter", "--topic", "t", "--partitions", 3)
@@ -481,14 +514,15 @@ def test_a_dump_of_release_0_1_0_has_the_same_contents(kafka: Kafka) -> None:
     assert "retention.ms=-1" in output(kafka, "configs", "--describe", "--topic", "007")
 
 
-def examples(language: str, page: str = "seed.md") -> list[str]:
-    found = [block.text for block in blocks(f"docs/develop/{page}") if block.language == language]
+def examples(language: str, page: str = "develop/seed.md") -> list[str]:
+    found = [block.text for block in blocks(f"docs/{page}") if block.language == language]
     assert found
     return found
 
 
 def test_every_code_block_of_the_manual_is_run() -> None:
     assert {block.language for block in blocks("docs/develop/seed.md")} == {"yaml", "jsonl", "sh"}
+    assert {block.language for block in blocks("docs/reference/seed.md")} == {"yaml"}
     assert len(examples("jsonl")) == 1
 
 
@@ -508,7 +542,11 @@ def test_the_commands_of_the_manual_print_what_it_says(kafka: Kafka, kafka_lab: 
             assert (done.returncode, done.stdout.strip(), done.stderr) == (0, printed, "")
 
 
-@pytest.mark.parametrize("text", examples("yaml") + examples("yaml", "lab.md"), ids=lambda text: text[:20])
+@pytest.mark.parametrize(
+    "text",
+    examples("yaml") + examples("yaml", "reference/seed.md") + examples("yaml", "develop/lab.md"),
+    ids=lambda text: text[:20],
+)
 def test_the_files_of_the_manual_load(kafka: Kafka, tmp_path: Path, text: str) -> None:
     (tmp_path / "audit.jsonl").write_text(examples("jsonl")[0])
     if "acls:" not in text:

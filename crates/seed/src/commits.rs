@@ -29,6 +29,17 @@ pub(super) async fn plan<'a>(
             (groups::committed(cluster, group).await.map_err(named)?, Offsets::new());
         for seed in seeds {
             let at = |problem: &str| seed.node.at(format!("group {group}: topic {}{problem}", seed.topic));
+            if topics.get(seed.topic).is_some_and(|topic| topic.has_other_records)
+                && !matches!(seed.position, Position::Start)
+            {
+                let is_meant = |key: &TopicPartition| {
+                    *key.topic == *seed.topic && seed.partition.is_none_or(|own| own == key.partition)
+                };
+                if !committed.keys().any(is_meant) {
+                    warn_of_skipped(seed.topic, warnings);
+                }
+                continue;
+            }
             if !bounds.contains_key(seed.topic) {
                 let found = final_bounds(cluster, seed, topics.get(seed.topic).copied()).await;
                 let found = found.map_err(|failure| match failure.code() {
@@ -68,6 +79,25 @@ pub(super) async fn plan<'a>(
         }
     }
     Ok(commits)
+}
+
+/// Removes the offsets that would skip records of a topic.
+pub(super) fn withdraw(commits: &mut [(&str, Offsets)], topic: &str, warnings: &mut Vec<String>) {
+    for (_, offsets) in commits {
+        if offsets.extract_if(.., |key, (at, _)| *key.topic == *topic && at.offset > 0).count() > 0 {
+            warn_of_skipped(topic, warnings);
+        }
+    }
+}
+
+fn warn_of_skipped(topic: &str, warnings: &mut Vec<String>) {
+    let warning = format!(
+        "the file's offsets for topic {topic} were not committed, as groups would skip records that are not from the file: \
+         load its records, or set the offsets with klamm consumer-groups --reset-offsets"
+    );
+    if !warnings.contains(&warning) {
+        warnings.push(warning);
+    }
 }
 
 /// Start and end offset of each partition of a topic after the seed.

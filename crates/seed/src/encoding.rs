@@ -5,11 +5,21 @@ use std::sync::Arc;
 use super::document::TopicSeed;
 use super::record::Record;
 use super::schemas::Subject;
+use klamm_base::types::TimestampMs;
+use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
-use klamm_registry::{Part, SchemaId};
-use klamm_registry_client::{Client, Encoder, Prepared, Scalar, Selection, Wanted, part_name};
+use klamm_client::reader::{Reader, extents};
+use klamm_registry::{Part, SchemaId, Strategy};
+use klamm_registry_client::{
+    Choice, Client, Encoder, Prepared, Scalar, Selection, Target, Wanted, part_name, stored, topic_subject,
+};
 
 const PARTS: [Part; 2] = [Part::Key, Part::Value];
+/// Records in which to look for schema ids. Some keys or values may be null.
+const FIRST_RECORDS: usize = 100;
+
+/// Of keys and of values.
+type Ids = [Option<SchemaId>; 2];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Encoding {
@@ -18,7 +28,7 @@ pub(super) enum Encoding {
 }
 
 pub(super) enum Serializer {
-    /// With the subject that the file has for these keys or values.
+    /// With the subject that the registry has for these keys or values.
     AsTyped(Option<String>),
     Scalar(Scalar),
     Schema(Box<Prepared>),
@@ -29,58 +39,130 @@ pub(super) struct Serializers(pub [Serializer; 2]);
 
 pub(super) static AS_TYPED: Serializers = Serializers([Serializer::AsTyped(None), Serializer::AsTyped(None)]);
 
-async fn prepare(
+/// The topic's records have no say in the type, as each run must give the same bytes.
+async fn select(
+    client: &Arc<Client>,
+    topic: &str,
+    part: Part,
+    wanted: &Wanted,
+) -> Result<Selection, Failure> {
+    Ok(Box::pin(client.select(topic, part, wanted, Box::pin(async { Some(Vec::new()) }))).await?)
+}
+
+async fn target(
     client: &Arc<Client>,
     topic: &str,
     part: Part,
     name: Option<&str>,
-) -> Result<Prepared, Failure> {
+) -> Result<Target, Failure> {
     let (wanted, side) = (Wanted { name: name.map(str::to_owned), strategy: None }, part_name(part));
-    // The topic's records have no say, as each run must give the same bytes.
-    match Box::pin(client.select(topic, part, &wanted, Box::pin(async { Vec::new() }))).await? {
+    match select(client, topic, part, &wanted).await? {
         Selection { doubt: Some(doubt), .. } => {
             Err(Failure::Failed(format!("{doubt}: name one in {side}_type")))
         }
         Selection { found: None, .. } => Err(Failure::Failed(format!(
-            "there is no subject {topic}-{side}: add it to schemas, or name a record type in {side}_type"
+            "there is no subject {}: add it to schemas, or name a record type in {side}_type",
+            topic_subject(topic, part)
         ))),
-        Selection { found: Some((target, _)), .. } => {
-            Ok(Encoder::new(Arc::clone(client), target, None)?.prepare().await?)
-        }
+        Selection { found: Some((target, _)), .. } => Ok(target),
     }
 }
 
+/// The subject of a topic's keys or values. A subject `TOPIC-TYPE` counts for the values.
+async fn subject_of(client: &Arc<Client>, topic: &str, part: Part) -> Option<String> {
+    let (own, prefix) = (topic_subject(topic, part), format!("{topic}-"));
+    let subjects: Vec<String> = client.get(&["subjects"], &[("subjectPrefix", &prefix)]).await.ok()?;
+    if subjects.contains(&own) {
+        return Some(own);
+    }
+    for subject in subjects.into_iter().filter(|_| part == Part::Value) {
+        let name = subject.strip_prefix(&prefix).map(str::to_owned);
+        if select(client, topic, part, &Wanted { name, strategy: Some(Strategy::TopicRecordName) })
+            .await
+            .is_ok()
+        {
+            return Some(subject);
+        }
+    }
+    None
+}
+
+/// The schema ids with which an existing topic's keys and values begin.
+async fn first_ids(cluster: &Arc<Cluster>, topic: &str) -> Result<Ids, Failure> {
+    let mut ids = [None; 2];
+    if let Some(extent) =
+        extents(cluster, topic).await?.into_iter().find(|extent| extent.start < extent.stable)
+    {
+        let (mut reader, mut left) = (Reader::new(cluster, &extent), FIRST_RECORDS);
+        while left > 0
+            && let Some(record) = reader.next().await?
+        {
+            for (id, part) in ids.iter_mut().zip(PARTS) {
+                *id = id.or_else(|| Some(SchemaId::split(stored(&record, part)?)?.0));
+            }
+            left -= 1;
+        }
+    }
+    Ok(ids)
+}
+
 impl Serializers {
+    /// A subject that the file lacks gives its latest version, or the one in `earlier`.
     pub(super) async fn new(
         seed: &TopicSeed<'_>,
         subjects: &[Subject<'_>],
         registry: &Arc<Client>,
+        earlier: Ids,
     ) -> Result<Self, Failure> {
         let mut both = [Serializer::AsTyped(None), Serializer::AsTyped(None)];
         for (side, part) in PARTS.into_iter().enumerate() {
-            both[side] = match seed.encodings[side] {
-                None => {
-                    let own = seed.source.as_ref().map(|_| format!("{}-{}", seed.name, part_name(part)));
-                    Serializer::AsTyped(own.filter(|own| subjects.iter().any(|subject| subject.name == own)))
+            let prepare = async {
+                let target = target(registry, seed.name, part, seed.types[side]).await?;
+                let mut encoder = Encoder::new(Arc::clone(registry), target.clone(), None)?;
+                if let Some(SchemaId::Id(id)) = earlier[side]
+                    && subjects.iter().all(|subject| subject.name != encoder.subject())
+                {
+                    let target = Target { choice: Choice::Id { id, is_strict: false }, ..target };
+                    encoder = Encoder::new(Arc::clone(registry), target, None)?;
                 }
+                Ok(encoder.prepare().await?)
+            };
+            both[side] = match seed.encodings[side] {
+                None if seed.source.is_none() => Serializer::AsTyped(None),
+                None => Serializer::AsTyped(subject_of(registry, seed.name, part).await),
                 Some(Encoding::Scalar(scalar)) => Serializer::Scalar(scalar),
                 Some(Encoding::Schema) => {
-                    let prepared = Box::pin(prepare(registry, seed.name, part, seed.types[side])).await;
                     let located = |failure: Failure| Failure::Failed(seed.node.at(failure.to_string()));
-                    Serializer::Schema(Box::new(prepared.map_err(located)?))
+                    Serializer::Schema(Box::new(Box::pin(prepare).await.map_err(located)?))
                 }
             };
         }
         Ok(Self(both))
     }
 
-    pub(super) fn ids(&self) -> [Option<SchemaId>; 2] {
+    /// Those that an earlier run has used for an existing topic, if the file's records still match them. A rerun then
+    /// gives the same bytes, although the cluster has a newer schema.
+    pub(super) async fn of_earlier_run(
+        cluster: &Arc<Cluster>,
+        seed: &TopicSeed<'_>,
+        subjects: &[Subject<'_>],
+        registry: &Arc<Client>,
+        now_ms: TimestampMs,
+    ) -> Option<Self> {
+        let source = seed.source.as_ref().filter(|_| seed.encodings.contains(&Some(Encoding::Schema)))?;
+        let ids = first_ids(cluster, seed.name).await.ok().filter(|ids| *ids != [None; 2])?;
+        let earlier = Self::new(seed, subjects, registry, ids).await.ok()?;
+        let fits = source.records(now_ms, &earlier).ok()?.all(|record| record.is_ok());
+        fits.then_some(earlier)
+    }
+
+    pub(super) fn ids(&self) -> Ids {
         self.0
             .each_ref()
             .map(|one| if let Serializer::Schema(prepared) = one { Some(prepared.id) } else { None })
     }
 
-    /// A warning if the file has a schema for the key (0) or the value (1), and the record does not use any.
+    /// A warning if the registry has a schema for the key (0) or the value (1), and the record does not use any.
     pub(super) fn unused_schema(&self, side: usize, record: &Record) -> Option<String> {
         let (Serializer::AsTyped(Some(subject)), part) = (&self.0[side], PARTS[side]) else { return None };
         let has_id = SchemaId::is_at_start([&record.key, &record.value][side].as_ref()?)

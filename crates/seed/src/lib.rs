@@ -93,28 +93,45 @@ async fn apply<'a>(
         plans.push(TopicPlan::new(cluster, seed, &AS_TYPED, found, now_ms, warnings).await?);
     }
     let schemas = SchemaPlan::new(cluster, contents, &plans, now_ms, warnings).await?;
-    for (seed, _) in &rest {
-        serializers.push(Serializers::new(seed, &contents.subjects, &schemas.registry).await?);
+    for (seed, found) in &rest {
+        let (subjects, registry) = (&contents.subjects, &schemas.registry);
+        if !found.is_new
+            && let Some(earlier) =
+                Box::pin(Serializers::of_earlier_run(cluster, seed, subjects, registry, now_ms)).await
+        {
+            serializers.push(earlier);
+        } else {
+            serializers.push(Box::pin(Serializers::new(seed, subjects, registry, [None; 2])).await?);
+        }
     }
     for ((seed, found), serializers) in rest.into_iter().zip(&serializers) {
         plans.push(TopicPlan::new(cluster, seed, serializers, found, now_ms, warnings).await?);
     }
-    let commits = commits::plan(cluster, contents, &plans, warnings).await?;
+    let mut commits = commits::plan(cluster, contents, &plans, warnings).await?;
 
     let new: Vec<_> = plans.iter().filter(|plan| plan.is_new).map(|plan| plan.seed).collect();
     let mut created = topics::create(cluster, &new).await.map_err(|failure| incomplete("", &failure))?;
+    let known: BTreeSet<_> =
+        plans.iter().filter(|plan| plan.has_other_records).map(|plan| plan.seed.name).collect();
     let mut written = 0;
     // No record is written before its schema, which a topic may also validate.
-    let (first, rest): (Vec<_>, Vec<_>) = plans.into_iter().partition(|plan| plan.seed.name == SCHEMAS_TOPIC);
-    for plan in first {
+    let (mut first, mut rest): (Vec<_>, Vec<_>) =
+        plans.into_iter().partition(|plan| plan.seed.name == SCHEMAS_TOPIC);
+    for plan in &mut first {
         written += write_topic(cluster, plan, &created, now_ms, warnings).await?;
     }
     schemas.write(cluster).await.map_err(|failure| incomplete("schemas: ", &failure))?;
     schemas.check_encoded(cluster, &rest).await.map_err(|failure| incomplete("schemas: ", &failure))?;
-    for plan in rest {
+    for plan in &mut rest {
         written += write_topic(cluster, plan, &created, now_ms, warnings).await?;
     }
-    for (group, offsets) in &commits {
+    // A producer may have reached a topic during the seed.
+    for plan in
+        first.iter().chain(&rest).filter(|plan| plan.has_other_records && !known.contains(plan.seed.name))
+    {
+        commits::withdraw(&mut commits, plan.seed.name, warnings);
+    }
+    for (group, offsets) in commits.iter().filter(|(_, offsets)| !offsets.is_empty()) {
         let result =
             groups::commit_with_metadata(cluster, group, &Committer::without_member(), offsets).await;
         result.map_err(|failure| incomplete(&format!("group {group}: "), &failure))?;
@@ -143,7 +160,7 @@ fn incomplete(part: &str, failure: &Failure) -> Failure {
 /// Writes the missing records of a topic, and returns their number. `created` has the topics that this seed has created.
 async fn write_topic(
     cluster: &Arc<Cluster>,
-    mut plan: TopicPlan<'_>,
+    plan: &mut TopicPlan<'_>,
     created: &BTreeSet<String>,
     now_ms: TimestampMs,
     warnings: &mut Vec<String>,
@@ -154,7 +171,7 @@ async fn write_topic(
         let found = topics::wait_for(cluster, name).await.map_err(of_topic)?;
         // Another client has created it meanwhile.
         if !created.contains(name) {
-            plan = TopicPlan::new(cluster, plan.seed, plan.serializers, found, now_ms, warnings)
+            *plan = TopicPlan::new(cluster, plan.seed, plan.serializers, found, now_ms, warnings)
                 .await
                 .map_err(of_topic)?;
         }

@@ -30,6 +30,8 @@ pub(super) struct TopicPlan<'a> {
     pub(super) is_new: bool,
     /// True if the topic already begins with all records of the file.
     pub(super) is_complete: bool,
+    /// True if the offsets in the file may be those of other records in the topic.
+    pub(super) has_other_records: bool,
     partitions: i32,
     limits: Limits,
     now_ms: TimestampMs,
@@ -75,6 +77,7 @@ impl<'a> TopicPlan<'a> {
             serializers,
             is_new: found.is_new,
             is_complete: false,
+            has_other_records: false,
             partitions: found.partitions,
             limits: Limits::new(found.config.as_ref().unwrap_or(&wanted)),
             now_ms,
@@ -181,7 +184,7 @@ impl<'a> TopicPlan<'a> {
         } else {
             match progress::compare(cluster, &extents, &self.counts, self.placed(source)?).await {
                 Err(failure) if failure.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
-                    self.written = None;
+                    (self.written, self.has_other_records) = (None, true);
                     return Ok(Some(
                         "has records that this user may not read and compare with those of the file",
                     ));
@@ -190,6 +193,7 @@ impl<'a> TopicPlan<'a> {
             }
         };
         self.is_complete = progress == Progress::Complete;
+        self.has_other_records = matches!(progress, Progress::Different | Progress::Unknown);
         self.written = (progress == Progress::Partial).then_some(ends);
         Ok(match progress {
             Progress::Complete | Progress::Partial => None,
@@ -245,6 +249,7 @@ impl<'a> TopicPlan<'a> {
                 count += writer.stored();
                 if result.is_ok() && self.is_full(cluster).await? {
                     if writer.is_interleaved() {
+                        self.has_other_records = true;
                         warnings.push(format!(
                             "another client wrote to topic {} during the seed, so its offsets differ from those of the file",
                             seed.name
@@ -317,9 +322,17 @@ impl<'a> TopicPlan<'a> {
 }
 
 fn skipped(topic: &str, reason: &str) -> String {
+    let text = format!("topic {topic} {reason}, so none were written");
     // The records of other topics may need the schemas that are there.
-    let fix = if topic == klamm_registry::TOPIC { "" } else { ": to load them, delete the topic" };
-    format!("topic {topic} {reason}, so none were written{fix}")
+    if topic == klamm_registry::TOPIC {
+        return text;
+    }
+    format!(
+        "{text}. To load them, as after the topic was deleted by mistake: (1) stop its producers and consumers; \
+         (2) to keep its present records, save them with klamm dump DIR --topic {topic}, and append the lines of that \
+         .jsonl file to the seed's records, without \"partition\" if the number of partitions differs; \
+         (3) delete the topic; (4) seed again"
+    )
 }
 
 fn index(partition: i32) -> usize {

@@ -12,7 +12,7 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::document::{Contents, TopicSeed};
 use super::encoding::{AS_TYPED, Encoding, Serializers};
@@ -34,6 +34,8 @@ pub(super) use subjects::{Subject, subject};
 
 /// Pause after another writer was first.
 const BACKOFF: Duration = Duration::from_millis(20);
+/// Time for reading a registry that the seed does not need.
+const OPTIONAL_READ: Duration = Duration::from_secs(3);
 /// Protocol type of the group in which Confluent's registries elect their leader.
 const ELECTION_PROTOCOL: &str = "sr";
 
@@ -138,7 +140,12 @@ impl<'a> SchemaPlan<'a> {
             now_ms,
         };
         let encodes = contents.topics.iter().any(|topic| topic.encodings.contains(&Some(Encoding::Schema)));
+        let has_records = contents.topics.iter().any(|topic| topic.source.is_some());
         if plan.dumped.is_none() && plan.subjects.is_empty() && !encodes {
+            // The registry then only serves a warning, so the user need not be able to read it.
+            if has_records && let Ok(Ok(log)) = timeout(OPTIONAL_READ, Box::pin(Log::read(cluster))).await {
+                plan.registry = log.state.into_client(&[]);
+            }
             return Ok(plan);
         }
         let mut log = Log::read(cluster).await.map_err(failed)?;
@@ -152,7 +159,8 @@ impl<'a> SchemaPlan<'a> {
         if plan.has_writes {
             log.check_writable(cluster).await.map_err(failed)?;
         }
-        if encodes {
+        // A dump has its records as they were stored, and needs no warning about their encoding.
+        if encodes || has_records && !plan.subjects.is_empty() {
             plan.registry = log.state.into_client(plan.subjects);
         }
         Ok(plan)
@@ -169,7 +177,9 @@ impl<'a> SchemaPlan<'a> {
         }
         let registry = Log::read(cluster).await?.state.into_client(self.subjects);
         for TopicPlan { seed, serializers, .. } in plans {
-            if Serializers::new(seed, self.subjects, &registry).await?.ids() != serializers.ids() {
+            if Serializers::new(seed, self.subjects, &registry, serializers.ids()).await?.ids()
+                != serializers.ids()
+            {
                 return Err(Failure::Failed("another client registered a schema during the seed".to_owned()));
             }
         }

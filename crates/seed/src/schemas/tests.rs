@@ -192,6 +192,7 @@ async fn first_value(settings: &str, value: &str) -> Result<(Vec<u8>, bool), Str
         &contents.topics[0],
         &contents.subjects,
         &seeded(&text).into_client(&contents.subjects),
+        [None; 2],
     )
     .await;
     let serializers = serializers.map_err(|failure| failure.to_string())?;
@@ -237,6 +238,6 @@ async fn records_keep_the_files_version_of_their_schema() {
     let tree = Tree::parse("seed.yaml", &text).expect("YAML");
     let contents = document::contents(&tree, Path::new(".")).expect("a seed");
     let registry = state.into_client(&contents.subjects);
-    let serializers = Serializers::new(&contents.topics[0], &contents.subjects, &registry).await;
+    let serializers = Serializers::new(&contents.topics[0], &contents.subjects, &registry, [None; 2]).await;
     assert_eq!(serializers.expect("serializers").ids(), [None, Some(klamm_registry::SchemaId::Id(2))]);
 }
