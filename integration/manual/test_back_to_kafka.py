@@ -183,7 +183,7 @@ def test_mirror_maker_copies_the_records_and_no_group_skips_one(network: Network
     kafka.write("mirror.properties", mirror_properties.replace("factor=3", "factor=1"))
     mirror_maker = kafka.start(mirror)
     client = Client(laptop, "kafka4:9092")
-    until("the first copies", lambda: "orders" in client.topics() and stored(client))
+    until("the first copy", lambda: "orders" in client.topics() and laptop.run(client.kcat("-C -e -c 1 -t orders")))
     acknowledged = application.stop()
     expected = laptop.run(count.parts[0])
     until("equal counts", lambda: laptop.run(count.parts[1]) == expected)
