@@ -34,6 +34,7 @@ mod database;
 mod directory;
 mod disk_space;
 mod extents;
+mod file_check;
 mod file_marks;
 mod file_part;
 mod flusher;
@@ -83,6 +84,8 @@ pub use database::Reader;
 use disk_space::DiskSpace;
 pub use disk_space::Purpose;
 pub use extents::Extents;
+#[doc(hidden)]
+pub use file_check::FileCheck;
 pub use file_part::FilePart;
 pub use group_commit::GroupCommit;
 pub use key::{Key, KeyPrefix};

@@ -3,7 +3,7 @@
 use crate::blob_file::mask;
 
 /// Consumes a varint.
-pub(super) fn number(bytes: &mut &[u8]) -> Option<u64> {
+pub(crate) fn number(bytes: &mut &[u8]) -> Option<u64> {
     let mut value = 0;
     for shift in (0..64).step_by(7) {
         let byte = *bytes.split_off_first()?;
@@ -31,7 +31,7 @@ pub(super) fn put_number(out: &mut Vec<u8>, mut number: u64) {
 }
 
 /// Returns the footer of a blob file with this many records.
-pub(super) fn blob_footer(count: u64) -> Vec<u8> {
+pub(crate) fn blob_footer(count: u64) -> Vec<u8> {
     const MAGIC: u32 = 2_395_959;
     let mut footer = [&MAGIC.to_le_bytes()[..], &count.to_le_bytes(), &[0; 16]].concat();
     footer.extend_from_slice(&mask(crc32c::crc32c(&footer)).to_le_bytes());

@@ -28,7 +28,7 @@ fn checksum(parts: &[&[u8]]) -> u32 {
 }
 
 /// Reader of the records of a log file.
-pub(super) struct LogReader<R> {
+pub(crate) struct LogReader<R> {
     file: R,
     number: [u8; 4],
     block: Vec<u8>,
@@ -40,7 +40,7 @@ pub(super) struct LogReader<R> {
 }
 
 impl<R: Read> LogReader<R> {
-    pub(super) fn new(file: R, number: u64) -> Self {
+    pub(crate) fn new(file: R, number: u64) -> Self {
         // RocksDB stores the low 32 bits.
         let [a, b, c, d, ..] = number.to_le_bytes();
         Self {
@@ -55,7 +55,7 @@ impl<R: Read> LogReader<R> {
     }
 
     /// Size of the fragments that were read.
-    pub(super) fn valid_bytes(&self) -> u64 {
+    pub(crate) fn valid_bytes(&self) -> u64 {
         self.valid_bytes
     }
 
@@ -83,7 +83,7 @@ impl<R: Read> LogReader<R> {
     }
 
     /// Reads the next record. Returns false at the end of the log or at a corrupt record.
-    pub(super) fn read(&mut self, record: &mut Vec<u8>) -> io::Result<bool> {
+    pub(crate) fn read(&mut self, record: &mut Vec<u8>) -> io::Result<bool> {
         record.clear();
         let mut has_begun = false;
         loop {
@@ -109,7 +109,7 @@ impl<R: Read> LogReader<R> {
     }
 
     /// True if the file ends after the last record, or within the next one.
-    pub(super) fn is_cut_off(&mut self) -> io::Result<bool> {
+    pub(crate) fn is_cut_off(&mut self) -> io::Result<bool> {
         while self.block[self.at..].iter().all(|byte| *byte == 0) {
             if !self.read_block()? {
                 return Ok(true);

@@ -9,8 +9,8 @@
 //!
 //! No data is deleted. Every step is idempotent, so the next startup completes an interrupted recovery.
 
-mod encoding;
-mod log_file;
+pub(crate) mod encoding;
+pub(crate) mod log_file;
 mod manifest;
 #[cfg(test)]
 mod tests;

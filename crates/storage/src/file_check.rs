@@ -1,0 +1,244 @@
+//! Checks a copy of one of RocksDB's files against the checksums inside it, which are as old as its data.
+//!
+//! RocksDB can verify only a whole database, which is too much for an incremental backup. This check only selects: a file
+//! that fails it, or whose format it does not know, is left to RocksDB. A damaged blob record may be one that nothing uses.
+
+use twox_hash::XxHash3_64;
+
+use crate::blob_file::{RECORD_HEADER_BYTES, RecordHeader, mask};
+use crate::legacy::encoding::{blob_footer, number};
+use crate::legacy::log_file::LogReader;
+
+/// Magic number and version. Zeros follow for the column family, the compression and the expiration.
+const BLOB_HEADER: [u8; 30] = *b"\x37\x8f\x24\0\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0";
+const TABLE_FOOTER_BYTES: usize = 53;
+/// Compression type and checksum after each block of an SST file.
+const TRAILER_BYTES: usize = 5;
+
+/// Check of a file whose bytes arrive in order.
+pub struct FileCheck(State);
+
+enum State {
+    Blob(Blobs),
+    /// The bytes so far, and their check. These files are no larger than a few memtables.
+    Whole(Vec<u8>, fn(&[u8]) -> bool),
+}
+
+impl FileCheck {
+    /// Returns the check for a file of the store; `None` if it has no checksums.
+    pub fn of(name: &str) -> Option<Self> {
+        Some(match name.rsplit('.').next()? {
+            "blob" => Self(State::Blob(Blobs::default())),
+            "sst" => Self::whole(|file| checked_table_bytes(file) == Some(file.len())),
+            // A checkpoint may copy the WAL during a write.
+            "log" => Self::whole(|file| read_log(file).is_cut_off().unwrap_or(false)),
+            _ if name.starts_with("MANIFEST-") => {
+                Self::whole(|file| read_log(file).valid_bytes() == file.len() as u64)
+            }
+            _ => return None,
+        })
+    }
+
+    /// Returns a check that needs the whole file in memory.
+    pub fn whole(passes: fn(&[u8]) -> bool) -> Self {
+        Self(State::Whole(Vec::new(), passes))
+    }
+
+    pub fn add(&mut self, bytes: &[u8]) {
+        match &mut self.0 {
+            State::Blob(blobs) => blobs.add(bytes),
+            State::Whole(file, _) => file.extend_from_slice(bytes),
+        }
+    }
+
+    pub fn passes(self) -> bool {
+        match self.0 {
+            State::Blob(blobs) => matches!(blobs.next, Part::End),
+            State::Whole(file, passes) => passes(&file),
+        }
+    }
+}
+
+fn read_log(file: &[u8]) -> LogReader<&[u8]> {
+    let (mut reader, mut record) = (LogReader::new(file, 0), Vec::new());
+    while reader.read(&mut record).unwrap_or(false) {}
+    reader
+}
+
+#[derive(Default)]
+struct Blobs {
+    next: Part,
+    /// Start of an incomplete header.
+    head: Vec<u8>,
+    records: u64,
+}
+
+#[derive(Clone, Copy, Default)]
+enum Part {
+    #[default]
+    FileHeader,
+    /// The footer has the size of a record's header.
+    RecordOrFooter,
+    Body {
+        left: usize,
+        found: u32,
+        expected: u32,
+    },
+    End,
+    Invalid,
+}
+
+impl Blobs {
+    fn add(&mut self, mut bytes: &[u8]) {
+        while !bytes.is_empty() {
+            let wanted = match self.next {
+                Part::FileHeader => BLOB_HEADER.len() - self.head.len(),
+                Part::RecordOrFooter => RECORD_HEADER_BYTES - self.head.len(),
+                Part::Body { left, .. } => left,
+                Part::End | Part::Invalid => {
+                    self.next = Part::Invalid;
+                    return;
+                }
+            };
+            let piece;
+            (piece, bytes) = bytes.split_at(wanted.min(bytes.len()));
+            if let Part::Body { left, found, .. } = &mut self.next {
+                (*left, *found) = (*left - piece.len(), crc32c::crc32c_append(*found, piece));
+            } else {
+                self.head.extend_from_slice(piece);
+            }
+            if piece.len() == wanted {
+                self.next = self.after_part();
+                self.head.clear();
+            }
+        }
+    }
+
+    fn after_part(&mut self) -> Part {
+        match (self.next, RecordHeader::decode(&self.head)) {
+            (Part::FileHeader, _) if self.head == BLOB_HEADER => Part::RecordOrFooter,
+            (Part::Body { found, expected, .. }, _) if mask(found) == expected => Part::RecordOrFooter,
+            (Part::RecordOrFooter, Some(RecordHeader { key_bytes, value_bytes, checksum })) => {
+                self.records += 1;
+                Part::Body { left: key_bytes + value_bytes, found: 0, expected: checksum }
+            }
+            (Part::RecordOrFooter, None) if self.head == blob_footer(self.records) => Part::End,
+            _ => Part::Invalid,
+        }
+    }
+}
+
+fn fixed(bytes: &[u8], at: usize) -> Option<u32> {
+    Some(u32::from_le_bytes(*bytes.get(at..)?.first_chunk()?))
+}
+
+fn size(bytes: &mut &[u8]) -> Option<usize> {
+    number(bytes)?.try_into().ok()
+}
+
+/// Returns the number of bytes of an SST file that matching checksums cover. The format is that of RocksDB's
+/// `table/format.cc`, from version 6 on, with XXH3.
+fn checked_table_bytes(file: &[u8]) -> Option<usize> {
+    let (blocks, footer) = file.split_last_chunk::<TABLE_FOOTER_BYTES>()?;
+    let (stored, context, meta_bytes) = (fixed(footer, 5)?, fixed(footer, 9)?, fixed(footer, 13)? as usize);
+    let checksum = |bytes: &[u8], position: usize| {
+        let (last, rest) = bytes.split_last()?;
+        let hash = fixed(&XxHash3_64::oneshot(rest).to_le_bytes(), 0)?;
+        let hash = hash ^ u32::from(*last).wrapping_mul(0x6b90_83d9);
+        Some(hash.wrapping_add(context ^ u32::try_from(position).ok()?))
+    };
+    let mut unsigned = *footer;
+    unsigned[5..9].fill(0);
+    let mut checked = (checksum(&unsigned, blocks.len())? == stored).then_some(footer.len())?;
+    let mut block = |position: usize, bytes: usize| {
+        let rest = blocks.get(position..)?;
+        let is_intact = checksum(rest.get(..=bytes)?, position)? == fixed(rest, bytes + 1)?;
+        checked += bytes + TRAILER_BYTES;
+        (is_intact && checked <= file.len()).then(|| &rest[..bytes])
+    };
+    let meta_index = block(blocks.len().checked_sub(meta_bytes + TRAILER_BYTES)?, meta_bytes)?;
+    for (name, position, bytes) in handles(meta_index, true)? {
+        let found = block(position, bytes)?;
+        if name == b"rocksdb.index" {
+            handles(found, false)?.into_iter().try_for_each(|(_, at, bytes)| block(at, bytes).map(drop))?;
+        }
+    }
+    Some(checked)
+}
+
+/// Reads an index whose entries are all restart points: keys, with the position and size of their blocks.
+fn handles(block: &[u8], has_value_sizes: bool) -> Option<Vec<(&[u8], usize, usize)>> {
+    let (rest, footer) = block.split_last_chunk()?;
+    let restarts = (u32::from_le_bytes(*footer) & 0x0fff_ffff) as usize;
+    let (entries, mut found) = (&mut rest.get(..rest.len().checked_sub(4 * restarts)?)?, Vec::new());
+    while !entries.is_empty() {
+        let (_shared, key_bytes) = (size(entries)?, size(entries)?);
+        if has_value_sizes {
+            size(entries)?;
+        }
+        found.push((entries.split_off(..key_bytes)?, size(entries)?, size(entries)?));
+    }
+    Some(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::{Rng as _, SeedableRng as _};
+
+    use super::*;
+    use crate::Durability;
+    use crate::batch::Batch;
+    use crate::rocks::Rocks;
+
+    fn passes(name: &str, file: &[u8], chunk_bytes: usize) -> Option<bool> {
+        let mut check = FileCheck::of(name)?;
+        file.chunks(chunk_bytes).for_each(|chunk| check.add(chunk));
+        Some(check.passes())
+    }
+
+    /// Fails when an upgrade of RocksDB changes a format.
+    #[test]
+    fn files_of_rocksdb_pass_unless_any_byte_is_changed_or_cut_off() {
+        let directory = tempfile::tempdir().expect("the disk works");
+        let rocks = Rocks::open(directory.path(), true, None).expect("a database");
+        let mut batch = Batch::default();
+        (0..9).for_each(|number| batch.put(vec![b'g', number], vec![number; 700 + 50 * usize::from(number)]));
+        batch.delete_range(b"h", b"i");
+        rocks.write(batch, Durability::Process).and_then(|()| rocks.flush()).expect("the disk works");
+        let copy = directory.path().join("copy");
+        rocks.checkpoint(&copy).expect("a checkpoint");
+        let mut checked = 0;
+        for entry in std::fs::read_dir(copy).expect("a directory").flatten() {
+            let name = &entry.file_name().into_string().expect("a name");
+            let mut file = std::fs::read(entry.path()).expect("a file");
+            assert!(
+                [1, 31, 1 << 20].iter().all(|chunk| passes(name, &file, *chunk) != Some(false)),
+                "{name}"
+            );
+            if FileCheck::of(name).is_none() || name.ends_with("log") {
+                continue;
+            }
+            checked += 1;
+            for at in 0..file.len() {
+                file[at] ^= 1 << (at % 8);
+                assert_eq!(passes(name, &file, 1_000), Some(false), "{name} at {at}");
+                file[at] ^= 1 << (at % 8);
+                assert!(
+                    name.starts_with('M') || passes(name, &file[..at], 1_000) == Some(false),
+                    "{name} {at}"
+                );
+            }
+        }
+        assert!(checked >= 3, "a blob file, an SST file and the MANIFEST");
+    }
+
+    #[test]
+    fn a_random_index_has_no_more_entries_than_fit() {
+        let mut random = rand::rngs::StdRng::seed_from_u64(1);
+        for length in (0..40).cycle().take(20_000) {
+            let block: Vec<u8> =
+                (0..length).map(|_| [0, 0, 0, 1, 2, 0xff][random.random_range(0..6)]).collect();
+            assert!(handles(&block, random.random()).unwrap_or_default().len() * 4 <= block.len());
+        }
+    }
+}
