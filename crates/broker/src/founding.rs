@@ -1,11 +1,12 @@
 //! Keeps a node with an empty data directory from founding a cluster, under `klamm.cluster.auto.create=false`.
 
-use super::settings::Settings;
+use super::settings::{DataDirectory, Settings};
 use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_config::cluster::Controllers;
 use klamm_config::key::ConfigError;
 use klamm_server::node::StartError;
 use klamm_server::node::cluster::discovery::cluster_id;
+use klamm_server::node::cluster::own_address::is_loopback;
 
 const KEY: &str = "klamm.cluster.auto.create";
 /// Time between two rounds of requests to the other voters.
@@ -15,6 +16,12 @@ const ROUND_MS: i64 = 250;
 /// a restart changes nothing.
 pub(super) async fn guard(settings: Settings, clock: &Clock) -> Result<Settings, StartError> {
     let config = &settings.config;
+    if founds_by_default(&settings) {
+        let fix = format!(
+            "in production, set {KEY}=false, so that a missing volume does not become an empty cluster"
+        );
+        klamm_base::info!(fix, "the data directory is empty, so this node may found a new cluster");
+    }
     if config.is_enabled(KEY) || !config.roles().controller {
         return Ok(settings);
     }
@@ -46,4 +53,12 @@ pub(super) async fn guard(settings: Settings, clock: &Clock) -> Result<Settings,
         clock.sleep_for(ROUND_MS).await;
     }
     Err(ConfigError(problem).into())
+}
+
+/// True for a node that serves other machines and keeps its data, if nobody has decided whether it may found a cluster.
+fn founds_by_default(Settings { config, controllers, data, listeners, .. }: &Settings) -> bool {
+    matches!((controllers, data), (Controllers::ThisNode | Controllers::Fixed(_), DataDirectory::Kept(_)))
+        && config.roles().controller
+        && config.layers.get(KEY).is_none()
+        && listeners.iter().any(|listener| !is_loopback(&listener.host))
 }
