@@ -89,14 +89,11 @@ impl Replacement {
         &self.copy
     }
 
-    /// Deletes from the log what the leader has deleted since the copy began, as DeleteRecords waits for this replica. Blocks.
+    /// Deletes from the log what the leader has deleted since the copy began, as DeleteRecords waits for this replica.
     fn follow_log_start(&self) {
-        let own = self.log.offsets();
-        let start = self.copy.offsets().log_start.min(self.common_end).min(own.high_watermark);
-        if start > own.log_start {
-            // After a failure, the records go with the rest of the log.
-            let _ = self.log.delete_before(start);
-        }
+        let start = self.copy.offsets().log_start.min(self.common_end).min(self.log.offsets().high_watermark);
+        // After a failure, the records go with the rest of the log.
+        let _ = self.log.delete_before(start);
     }
 
     /// False if the log or its leader has changed, or a write has failed.
