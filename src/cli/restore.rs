@@ -66,7 +66,7 @@ fn member(settings: &Settings) -> Result<Member, Failure> {
         Controllers::ThisNode | Controllers::Formatted(_) | Controllers::Bootstrap(_) => Vec::new(),
     };
     let cluster_id = settings.cluster_id.clone().or_else(|| settings.controllers.cluster_id());
-    Ok(Member { node_id: settings.broker.node_id, voters, cluster_id })
+    Ok(Member { config: settings.broker.clone(), voters, cluster_id })
 }
 
 impl Run for Restore {

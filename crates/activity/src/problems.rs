@@ -49,6 +49,7 @@ kinds! {
     WriteStall = "write_stall", WARNING;
     TruncatedRecords = "truncated_records", CRITICAL;
     StrayLogs = "stray_logs", WARNING;
+    RetentionHeld = "retention_held", WARNING;
     DamagedRecords = "damaged_records", CRITICAL;
     StaleReplicas = "stale_replicas", WARNING;
     CertificateExpiring = "certificate_expiring", WARNING;

@@ -1,119 +1,193 @@
 //! `klamm backup`: adds the checkpoints of a cluster to a repository.
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use indicatif::HumanBytes;
 
 use crate::capture::{Capture, Held, Scope, capture};
-use crate::coverage::{self, Census};
+use crate::coverage::Census;
 use crate::error::{BackupError, Result, failed};
-use crate::manifest::{FORMAT, Manifest, Node};
+use crate::lineage::Writer;
+use crate::manifest::{FILES, FORMAT, Manifest, Node};
 use crate::outcome::SKEW;
 use crate::pace::Pace;
 use crate::repository::Repository;
 use crate::series::{Contents, Run};
 use crate::upload::{self, Work};
+use crate::verdict::{State, Verdict};
 use crate::wire::{Ask, Request};
-use crate::{parallel, room, source};
+use crate::{overlap, parallel, room, source};
 
-/// Topics by which a cluster is recognized. Those of the coordinators come first, as they stay.
-const IDENTITIES_MAX: usize = 100;
+/// A run would have to read an object for every segment.
+const TIER_UNCHECKED: &str = "It keeps deleted ones for klamm.log.preserve.ms, and --verify checks them";
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Terms {
+pub(crate) struct Terms<'a> {
     pub is_dry_run: bool,
     pub allows_incomplete: bool,
     /// Number of backups to keep; `None` for all.
     pub keep: Option<usize>,
+    /// See [`crate::lineage::admit`].
+    pub takeover: Option<&'a str>,
 }
 
 /// Backs up a cluster, and describes the result.
 pub(crate) fn run(
     repository: &Repository,
     scope: &Scope,
-    terms: Terms,
+    terms: Terms<'_>,
     ask: Ask<'_>,
     pace: Pace<'_>,
 ) -> Result<String> {
-    let before = Contents::read(repository)?;
+    let preferred = Contents::read(repository, BTreeSet::new())?.nodes;
     let (created, began) = (jiff::Timestamp::now(), Instant::now());
-    let Capture { held, is_consistent } = capture(scope, &before.nodes, ask)?;
-    let Some(first) = held.first() else { return failed("the cluster has no live broker".to_owned()) };
-    let (cluster_id, first_node) = (first.listing.cluster_id.clone(), first.node);
-    let censuses: Option<Vec<Census>> = held.iter().map(|one| one.listing.census.clone()).collect();
-    let identities = censuses.as_deref().map(identities).unwrap_or_default();
-    before.check_cluster(repository, &identities)?;
-    let mut gaps = censuses.as_deref().map(|all| check_gaps(all, terms)).transpose()?;
-    let work: Vec<_> = held.iter().map(|one| Work::of(one, &before)).collect();
-    let mut text = describe(&held, &work);
-    if let Some(directory) = &repository.directory {
-        room::check(directory, &[], work.iter().fold(0, |sum, one| one.uploaded_bytes.saturating_add(sum)))?;
-    }
-    if !is_consistent {
-        // A string takes any text.
-        let _ =
-            writeln!(text, "{SKEW} A broker is an earlier release, could not be reached, or was too slow.");
-    }
-    if terms.is_dry_run {
-        return Ok(format!("{text}{}Dry run: nothing was changed.", gaps.unwrap_or_default()));
-    }
-    drop(before);
-    let run = Run::begin(repository, created.as_second())?;
-    let is_verified = gaps.is_none() || work.iter().all(|one| one.verified_bytes > 0);
-    let nodes = copy(held, &run, scope, pace).inspect_err(|_| drop(run.save_progress()))?;
-    let created = format!("{created:.0}");
+    let Capture { held, is_consistent } = capture(scope, &preferred, ask)?;
+    let Some(Held { node: first_node, listing, .. }) = held.first() else {
+        return failed("the cluster has no live broker".to_owned());
+    };
     let mut manifest = Manifest {
         format: FORMAT,
-        cluster_id,
-        created,
-        is_incomplete: false,
+        cluster_id: listing.cluster_id.clone(),
+        created: format!("{created:.0}"),
+        is_incomplete: scope.committed.is_none(),
         is_consistent,
-        identities,
-        nodes,
+        writer: Writer { lineage: listing.lineage.clone(), ..Writer::default() },
+        ..Manifest::default()
     };
-    if gaps.is_none() {
-        // Earlier releases neither describe nor verify their checkpoints.
-        let all = source::verify_and_mark_corrupt(repository, &manifest, pace)?;
-        manifest.identities = self::identities(&all);
-        run.contents.check_cluster(repository, &manifest.identities)?;
-        gaps = Some(check_gaps(&all, terms)?);
+    let censuses: Option<Vec<Census>> = held.iter().map(|one| one.listing.census.clone()).collect();
+    manifest.describe(&censuses.unwrap_or_default());
+    manifest.remote =
+        held.iter().find_map(|one| one.listing.remote.clone()).filter(|_| !manifest.offloaded.is_empty());
+    upload::with_renewals(&held, || {
+        let nodes: BTreeSet<_> = held.iter().map(|one| one.node).collect();
+        let mut text =
+            plan(repository, &Contents::read(repository, nodes.clone())?, &held, &manifest, terms)?;
+        if terms.is_dry_run {
+            return Ok(format!("{text}{}Dry run: nothing was changed.", manifest.gaps));
+        }
+        let run = Run::begin(repository, created.as_second(), nodes)?;
+        overlap::with_heartbeats(repository, || {
+            let verdict = fill(&mut manifest, &held, &run, scope, terms, pace)
+                .inspect_err(|_| drop(run.save_progress()))?;
+            run.publish(&manifest)?;
+            let age_ms = began.elapsed().as_millis().try_into().unwrap_or(u64::MAX);
+            if verdict.state == State::Complete
+                && let Err(error) = ask(*first_node, Request::Complete { age_ms })
+            {
+                text +=
+                    &format!("Warning: the cluster's metrics and console do not show this backup: {error}\n");
+            }
+            conclude(&run, &manifest.writer, text, &verdict, terms.keep)
+        })
+    })
+}
+
+/// Makes the checks that need no upload, and describes the work.
+fn plan(
+    repository: &Repository,
+    contents: &Contents,
+    held: &[Held<'_>],
+    manifest: &Manifest,
+    terms: Terms<'_>,
+) -> Result<String> {
+    contents.admit(repository, manifest, terms.takeover)?;
+    check_gaps(manifest, terms)?;
+    let (mut text, mut total) = (String::new(), 0_u64);
+    for one @ Held { node, listing, .. } in held {
+        let new = Work::of(one, contents).uploaded_bytes;
+        total = total.saturating_add(new);
+        let (files, bytes, new) = (listing.files.len(), HumanBytes(listing.bytes()), HumanBytes(new));
+        text += &format!(
+            "Node {node} of cluster {}: {files} files, {bytes}, of which {new} are new.\n",
+            listing.cluster_id
+        );
+        if listing.is_copied {
+            text += &format!(
+                "Warning: node {node} cannot make hard links, so it copies its store for every backup, and in a cluster \
+                 writes pause meanwhile. Put its whole data directory on one file system that has hard links.\n"
+            );
+        }
     }
-    text += gaps.as_deref().unwrap_or_default();
-    manifest.is_incomplete = gaps.is_some_and(|gaps| !gaps.is_empty()) || scope.committed.is_none();
-    pace.check().inspect_err(|_| drop(run.save_progress()))?;
-    run.publish(&manifest)?;
-    let age_ms = began.elapsed().as_millis().try_into().unwrap_or(u64::MAX);
-    if !manifest.is_incomplete
-        && let Err(error) = ask(first_node, Request::Complete { age_ms })
-    {
-        let _ = writeln!(text, "Warning: the cluster's metrics and console do not show this backup: {error}");
+    if let Some(directory) = &repository.directory {
+        room::check(directory, &[], total)?;
     }
-    conclude(&run, &manifest, text, is_verified, terms)
+    if !manifest.is_consistent {
+        text += &format!("{SKEW} A broker is an earlier release, could not be reached, or was too slow.\n");
+    }
+    Ok(text)
+}
+
+/// Uploads and verifies the files, and completes the manifest.
+fn fill(
+    manifest: &mut Manifest,
+    held: &[Held<'_>],
+    run: &Run<'_>,
+    scope: &Scope,
+    terms: Terms<'_>,
+    pace: Pace<'_>,
+) -> Result<Verdict> {
+    let repository = run.repository;
+    manifest.nodes = copy(held, run, scope, pace)?;
+    // Earlier releases neither describe nor verify their checkpoints.
+    let mut reads_back = held.iter().any(|one| one.listing.census.is_none());
+    for (held, node) in held.iter().zip(&manifest.nodes).filter(|(held, _)| held.listing.census.is_some()) {
+        let suspect: Vec<_> = node.files.iter().filter(|file| !file.is_checked).collect();
+        if suspect.is_empty() {
+            continue;
+        }
+        if let Err(error) = upload::verify(held, &pace.stage("verified", node.bytes())) {
+            pace.check()?;
+            repository.mark_corrupt(&node.files, &suspect)?;
+            if !terms.allows_incomplete {
+                return Err(error);
+            }
+        }
+        // A repair leaves the damaged record in its blob file. Without room in TMPDIR, the node's check has to do for that.
+        let has_room =
+            manifest.nodes.iter().all(|node| source::scratch(repository, [node].into_iter()).is_ok());
+        reads_back |= has_room || suspect.iter().any(|file| file.origin.is_none());
+    }
+    if reads_back {
+        source::verify_and_mark_corrupt(repository, manifest, pace)?;
+    }
+    manifest.writer = run.contents.admit(repository, manifest, terms.takeover)?;
+    let verdict = Verdict::of(manifest, &repository.list(FILES)?, &Err(TIER_UNCHECKED.to_owned()));
+    if verdict.state == State::Damaged && !terms.allows_incomplete {
+        repository.check_files(manifest)?;
+        return failed(format!(
+            "{}The copy fails verification, so no backup was made. Check the disks of the nodes and run it again, or accept \
+             the loss with --allow-incomplete.",
+            manifest.gaps
+        ));
+    }
+    check_gaps(manifest, terms)?;
+    manifest.is_incomplete |= verdict.state != State::Complete;
+    pace.check().map(|()| verdict)
 }
 
 /// Prunes, and adds the last lines.
 fn conclude(
     run: &Run<'_>,
-    manifest: &Manifest,
-    text: String,
-    is_verified: bool,
-    terms: Terms,
+    writer: &Writer,
+    mut text: String,
+    verdict: &Verdict,
+    keep: Option<usize>,
 ) -> Result<String> {
-    let state = match (manifest.is_incomplete, is_verified) {
-        (false, true) => "complete and verified",
-        (false, false) => "complete",
-        (true, true) => "verified, but INCOMPLETE",
-        (true, false) => "INCOMPLETE",
-    };
-    let (id, last) = (&run.id, format!("The backup in {} is {state}.", run.repository.shown));
-    match run.prune(terms.keep) {
+    text += &verdict.lacks;
+    if let Some(rival) = &writer.rival {
+        text += &format!(
+            "Warning: a restored copy of this cluster has backups here too, so a restore needs --id. If this is the real \
+             cluster, run this command once with --take-over {rival}. Otherwise stop its backups.\n"
+        );
+    }
+    let (id, last) = (&run.id, format!("The backup in {} is {}.", run.repository.shown, verdict.summary()));
+    match run.prune(keep, writer) {
         Ok(0) => Ok(format!("{text}Its id is {id}.\n{last}")),
         Ok(count) => Ok(format!("{text}Its id is {id}. {count} older backup(s) were deleted.\n{last}")),
         // Credentials that cannot delete protect the backups.
-        Err(error) if terms.keep.is_none() => {
+        Err(error) if keep.is_none() => {
             Ok(format!("{text}Warning: unused files were not deleted: {error}\nIts id is {id}.\n{last}"))
         }
         Err(error) => {
@@ -122,19 +196,10 @@ fn conclude(
     }
 }
 
-fn identities(censuses: &[Census]) -> BTreeSet<String> {
-    let topics = censuses.iter().flat_map(|census| &census.topics);
-    let topics: BTreeSet<_> = topics.map(|(id, (name, _))| (!name.starts_with('_'), id)).collect();
-    let topics = topics.into_iter().take(IDENTITIES_MAX).map(|(_, id)| id);
-    censuses.iter().map(|census| &census.directory_id).chain(topics).cloned().collect()
-}
-
-/// Names the partitions that a restore would not bring back completely, if the terms allow any.
-fn check_gaps(censuses: &[Census], terms: Terms) -> Result<String> {
-    let all: Vec<_> = censuses.iter().collect();
-    let gaps = coverage::newest(&all).map(|newest| newest.gaps(&all)).unwrap_or_default();
+/// Refuses partitions that a restore would not bring back completely, unless the terms allow them.
+fn check_gaps(Manifest { gaps, .. }: &Manifest, terms: Terms<'_>) -> Result<()> {
     if gaps.is_empty() || terms.allows_incomplete {
-        return Ok(gaps);
+        return Ok(());
     }
     Err(BackupError::Failed(format!(
         "{gaps}No backup was made. Run it again when their brokers are running and copied, replicas are in sync and none \
@@ -142,20 +207,8 @@ fn check_gaps(censuses: &[Census], terms: Terms) -> Result<String> {
     )))
 }
 
-fn describe(held: &[Held<'_>], work: &[Work]) -> String {
-    let line = |(Held { node, listing, .. }, work): (&Held<'_>, &Work)| {
-        let (files, bytes, new) =
-            (listing.files.len(), HumanBytes(listing.bytes()), HumanBytes(work.uploaded_bytes));
-        format!(
-            "Node {node} of cluster {}: {files} files, {bytes}, of which {new} are new.\n",
-            listing.cluster_id
-        )
-    };
-    held.iter().zip(work).map(line).collect()
-}
-
-/// Copies all nodes at once, so that no checkpoint becomes idle.
-fn copy(held: Vec<Held<'_>>, run: &Run<'_>, scope: &Scope, pace: Pace<'_>) -> Result<Vec<Node>> {
+/// Copies all nodes at once.
+fn copy(held: &[Held<'_>], run: &Run<'_>, scope: &Scope, pace: Pace<'_>) -> Result<Vec<Node>> {
     let has_failed = AtomicBool::new(false);
     let is_interrupted = || has_failed.load(Ordering::Relaxed) || (pace.is_interrupted)();
     let work = held.iter().map(|one| Work::of(one, &run.contents));
@@ -163,9 +216,9 @@ fn copy(held: Vec<Held<'_>>, run: &Run<'_>, scope: &Scope, pace: Pace<'_>) -> Re
         work.fold(0, |sum, one| one.uploaded_bytes.saturating_add(one.verified_bytes).saturating_add(sum));
     let (stage, threads) =
         (Pace { is_interrupted: &is_interrupted, ..pace }.stage("copied or verified", bytes), held.len());
-    parallel::map(held, threads, |held| {
+    parallel::map(held.iter().collect(), threads, |held| {
         let files =
-            upload::copy(&held, run, &stage).inspect_err(|_| has_failed.store(true, Ordering::Relaxed))?;
+            upload::copy(held, run, &stage).inspect_err(|_| has_failed.store(true, Ordering::Relaxed))?;
         Ok(Node {
             id: held.node,
             metadata_offset: held.listing.metadata_offset,

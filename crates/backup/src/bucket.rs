@@ -18,12 +18,14 @@ use klamm_base::types::{
     coordinator_partition,
 };
 use klamm_config::cluster::Controllers;
+use klamm_config::dynamic::RESTORED;
 use klamm_config::meta_properties::StoreOptions;
+use klamm_config::topic::{TOPIC_KEYS, broker_synonyms};
 use klamm_coordinator::group::group_record;
 use klamm_coordinator::group::offsets::CommittedOffset;
 use klamm_log::{LogManager, LogSettings};
-use klamm_metadata::Image;
 use klamm_metadata::recover::Recovery;
+use klamm_metadata::{ConfigResource, Image, ResourceType};
 use klamm_protocol::batch::RecordView;
 use klamm_records::metadata_record::Record;
 use klamm_remote::TOPIC as REMOTE_TOPIC;
@@ -41,6 +43,8 @@ pub(crate) struct Remote<'a> {
     pub runtime: &'a Handle,
     pub state: State,
     pub image: Image,
+    /// Defaults for topics, including those of configuration files.
+    pub defaults: BTreeMap<String, String>,
     /// Records of `_schemas`.
     pub schemas: Vec<RecordView>,
     /// The cluster's last heartbeat, and the interval of them.
@@ -57,11 +61,11 @@ impl<'a> Remote<'a> {
                 bucket.url()
             ));
         };
-        let image = image_of(&snapshot).map_err(|problem| {
+        let (image, defaults) = image_of(&snapshot).map_err(|problem| {
             BackupError::Failed(format!("the snapshot in {} cannot be used: {problem}", bucket.url()))
         })?;
         let schemas = runtime.block_on(snapshot.schemas(bucket))?;
-        let remote = Self { bucket, runtime, state: snapshot.state, image, schemas, heartbeat };
+        let mut remote = Self { bucket, runtime, state: snapshot.state, image, defaults, schemas, heartbeat };
         if !is_dry_run {
             remote.await_silence(pace)?;
         }
@@ -69,10 +73,8 @@ impl<'a> Remote<'a> {
     }
 
     /// Watches the heartbeat. Its age proves nothing: clocks differ, and the bucket may just have had an outage.
-    fn await_silence(&self, pace: Pace<'_>) -> Result<()> {
-        let interval_ms =
-            self.heartbeat.map_or(HEARTBEAT_MS, |(_, interval_ms)| interval_ms.min(HEARTBEAT_MS));
-        let (clock, wait_ms) = (Clock::system(), interval_ms.saturating_mul(2).saturating_add(GRACE_MS));
+    fn await_silence(&mut self, pace: Pace<'_>) -> Result<()> {
+        let (clock, wait_ms) = (Clock::system(), self.silence_ms());
         if wait_ms > 5_000 {
             // A closed standard error has no reader.
             let _ = writeln!(
@@ -81,12 +83,28 @@ impl<'a> Remote<'a> {
                 wait_ms / 1_000
             );
         }
-        while clock.steady_ms() < wait_ms {
+        let (mut deadline_ms, mut has_changed) = (wait_ms, false);
+        while clock.steady_ms() < deadline_ms {
             pace.check()?;
             std::thread::sleep(POLL);
-            self.check_silence()?;
+            if has_changed {
+                self.check_silence()?;
+                continue;
+            }
+            // A store may complete a write after its writer has died, so only a second change proves life.
+            let found = self.runtime.block_on(heartbeat(self.bucket))?;
+            if found != self.heartbeat {
+                (self.heartbeat, has_changed) = (found, true);
+                deadline_ms = clock.steady_ms() + self.silence_ms();
+            }
         }
         Ok(())
+    }
+
+    /// Time without a heartbeat after which the cluster counts as stopped.
+    fn silence_ms(&self) -> i64 {
+        2 * self.heartbeat.map_or(HEARTBEAT_MS, |(_, interval_ms)| interval_ms.clamp(0, HEARTBEAT_MS))
+            + GRACE_MS
     }
 
     fn check_silence(&self) -> Result<()> {
@@ -137,16 +155,31 @@ impl<'a> Remote<'a> {
     }
 }
 
-fn image_of(snapshot: &Snapshot) -> std::result::Result<Image, String> {
-    let mut image = Image::empty();
+/// Returns the metadata, and the defaults for topics that follow it. They repeat those that the metadata has.
+fn image_of(snapshot: &Snapshot) -> std::result::Result<(Image, BTreeMap<String, String>), String> {
+    let (mut image, mut defaults) = (Image::empty(), BTreeMap::new());
+    let is_default = |name: &str| {
+        TOPIC_KEYS.iter().any(|key| broker_synonyms(key.name).first().is_some_and(|(one, _)| *one == name))
+    };
     for value in &snapshot.metadata {
         let (record, _) = Record::decode(value.clone()).map_err(|error| error.to_string())?;
+        if let Record::Config(config) = &record
+            && config.resource_type == ResourceType::Broker.id()
+            && is_default(&config.name)
+        {
+            let stored = defaults.insert(config.name.clone(), config.value.clone().unwrap_or_default());
+            let mark = format!("{RESTORED}{}", config.name);
+            let cluster = image.config(&ConfigResource::cluster());
+            if stored.is_none() || cluster.and_then(|values| values.get(&mark)) == stored.as_ref() {
+                continue;
+            }
+        }
         image.apply(&record).map_err(|error| error.to_string())?;
     }
     if image.topics.get(REMOTE_TOPIC).is_none() {
         return Err(format!("it lacks the topic {REMOTE_TOPIC}"));
     }
-    Ok(image)
+    Ok((image, defaults))
 }
 
 /// The offsets count as committed now, so that they do not expire before their consumers return.
@@ -172,4 +205,33 @@ fn commits<'a>(
             (group.as_str(), group_record::Record::Offset { group_id, topic, partition: *partition, value })
         })
     })
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "a test")]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use super::*;
+    use klamm_remote::bucket::Location;
+
+    #[test]
+    fn one_late_heartbeat_is_no_sign_of_life_but_two_are() {
+        let (directory, runtime) = (tempfile::tempdir().unwrap(), tokio::runtime::Runtime::new().unwrap());
+        let bucket = &crate::repository::open_bucket(&Location::of_directory(directory.path())).unwrap();
+        for (beats, is_stopped) in [(1, true), (2, false)] {
+            let (state, image, defaults, schemas, heartbeat) = Default::default();
+            let mut remote =
+                Remote { bucket, runtime: runtime.handle(), state, image, defaults, schemas, heartbeat };
+            let polls = AtomicUsize::new(1);
+            let beat = || {
+                let text = format!("[{}, 1]", polls.fetch_add(1, Ordering::Relaxed).min(beats));
+                runtime.block_on(bucket.put("klamm/heartbeat", text)).is_err()
+            };
+            assert_eq!(
+                remote.await_silence(Pace { throttle: None, is_interrupted: &beat }).is_ok(),
+                is_stopped
+            );
+        }
+    }
 }

@@ -18,6 +18,7 @@ use tokio::task::spawn_blocking;
 
 use crate::coverage::Census;
 use crate::layout::{self, OPTIONAL, SNAPSHOTS};
+use crate::lineage::Lineage;
 use crate::pauses::Pauses;
 use crate::wire::{CHUNK_BYTES, Listing, Request};
 use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
@@ -28,6 +29,7 @@ use klamm_config::BrokerConfig;
 use klamm_log::LogManager;
 use klamm_metadata::Image;
 use klamm_metadata::snapshot::static_topic_defaults;
+use klamm_remote::bucket::Location;
 use klamm_storage::{CHECKPOINTS_DIRECTORY, Purpose, Store};
 
 pub(crate) const CHECKPOINTS_MAX: usize = 4;
@@ -64,10 +66,12 @@ struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// See [`Listing::origins`]. A hard link has the modification time of its file.
-    fn origins(&self, directory_id: &str) -> BTreeMap<String, String> {
+    /// See [`Listing::origins`]. Takes the times in `directory`, or the checkpoint's for a file that is gone there.
+    fn origins(&self, directory: &Path, directory_id: &str) -> BTreeMap<String, String> {
         let origin = |(path, _): &(String, u64)| {
-            let modified = fs::metadata(self.directory.join(path)).and_then(|file| file.modified()).ok()?;
+            let file =
+                fs::metadata(directory.join(path)).or_else(|_| fs::metadata(self.directory.join(path)));
+            let modified = file.and_then(|file| file.modified()).ok()?;
             Some((
                 path.clone(),
                 format!("{directory_id} {}", modified.duration_since(UNIX_EPOCH).ok()?.as_nanos()),
@@ -93,6 +97,14 @@ impl Drop for Checkpoint {
 fn remove(directory: &Path) {
     if let Err(error) = layout::remove(directory) {
         klamm_base::warn!(directory = %directory.display(), %error, "cannot remove the checkpoint of a backup");
+    }
+}
+
+fn remote_url(config: &BrokerConfig) -> Option<String> {
+    let url = config.text(klamm_config::remote::URL)?;
+    match Location::parse(url).ok()?.directory() {
+        Some(path) => Some(std::path::absolute(path).ok()?.to_str()?.to_owned()),
+        None => Some(url.to_owned()),
     }
 }
 
@@ -134,7 +146,7 @@ impl Checkpoints {
             }
             Request::Resume { pause } => return json(&self.pauses.end(pause)),
             // The caller records it.
-            Request::Complete { .. } => return Ok(Bytes::new()),
+            Request::Attempt | Request::Complete { .. } => return Ok(Bytes::new()),
             Request::Flush => spawn_blocking(move || {
                 this.store.prepare_checkpoint()?;
                 json(&true)
@@ -181,6 +193,7 @@ impl Checkpoints {
         checkpoint.files = complete(data, &checkpoint.directory).map_err(|error| unusable(data, &error))?;
         checkpoint.used_ms = self.clock.steady_ms().into();
         let cluster_id = self.store.properties().cluster_id.clone();
+        let origins = checkpoint.origins(data, &census.directory_id);
         let listing = Listing {
             checkpoint: id,
             cluster_id,
@@ -188,7 +201,11 @@ impl Checkpoints {
             has_registry,
             topic_defaults: static_topic_defaults(config),
             files: checkpoint.files.clone(),
-            origins: checkpoint.origins(&census.directory_id),
+            // A hard link has the modification time of its file.
+            is_copied: origins != checkpoint.origins(&checkpoint.directory, &census.directory_id),
+            origins,
+            lineage: Lineage::of(&image()),
+            remote: remote_url(config),
             census: Some(census),
         };
         self.held.lock().insert(id, Arc::new(checkpoint));

@@ -12,11 +12,12 @@ use tokio::runtime::Handle;
 use crate::backup::{self, Terms};
 use crate::error::{BackupError, Result};
 use crate::founding::Member;
+use crate::offloaded::Access;
 use crate::outcome::Start;
 use crate::pace::Pace;
 use crate::repository::{Repository, open_bucket};
 use crate::restore::{self, Order};
-use crate::{coverage, nodes, source};
+use crate::{inspect, nodes, overlap};
 use klamm_base::platform::Interrupts;
 use klamm_base::process::{descriptors, local_path};
 use klamm_base::types::NodeId;
@@ -27,7 +28,8 @@ use klamm_remote::bucket::Location;
 const BACKUP: &str = "backup";
 /// Time that an interrupted command gets to release its checkpoints and to save its progress.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
-const COLUMNS: [(&str, usize); 5] = [("ID", 2), ("TIME", 4), ("STATE", 5), ("NODES", 5), ("SIZE", 0)];
+/// Time in which a run with an invalid location tries to reach the cluster, to report its attempt.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Options of both commands.
 #[derive(Debug, clap::Args)]
@@ -48,7 +50,7 @@ struct Copying {
 /// Adds a consistent backup to those in the location, and uploads only the files that they lack. It has all records and
 /// credentials, so the user must be a super user or have ALL on the cluster. After an interruption, the next run resumes.
 #[derive(Debug, clap::Parser)]
-#[command(name = BACKUP, bin_name = "klamm backup")]
+#[command(name = BACKUP, bin_name = "klamm backup", group = clap::ArgGroup::new("reading").args(["list", "verify"]))]
 struct Backup {
     /// Directory, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX, for the backups of one cluster
     #[arg(value_name = "LOCATION")]
@@ -64,6 +66,9 @@ struct Backup {
     /// Keep a backup that lacks partitions, or records of partitions that were not in sync on the copied brokers
     #[arg(long)]
     allow_incomplete: bool,
+    /// Continue the backups of another copy of this cluster, whose newest backup has this id. Later runs prune them
+    #[arg(long, value_name = "ID", conflicts_with = "reading")]
+    take_over: Option<String>,
     /// Only list the backups in the location
     #[arg(long, conflicts_with_all = ["keep", "node", "allow_incomplete", "dry_run", "throttle", "verify"])]
     list: bool,
@@ -73,6 +78,9 @@ struct Backup {
     /// The backup to verify [default: the newest complete one]
     #[arg(long, value_name = "ID", requires = "verify", conflicts_with_all = ["list", "keep", "node", "allow_incomplete", "dry_run"])]
     id: Option<String>,
+    /// Tiered storage that --list or --verify checks [default: the one that the backup records]
+    #[arg(long, value_name = "URL", requires = "reading")]
+    remote: Option<String>,
     #[command(flatten)]
     copying: Copying,
 }
@@ -166,6 +174,7 @@ impl RestoreSources {
                 data: &directory,
                 member: member.as_ref(),
                 is_dry_run,
+                instance_credentials,
             };
             restore::run(&order, &runtime, pace)
         };
@@ -176,40 +185,66 @@ impl RestoreSources {
 
 impl Run for Backup {
     async fn run(self, output: Output<'_>) -> std::result::Result<(), Failure> {
-        let Self { location, connect, keep, node, allow_incomplete, list, verify, id, copying } = self;
+        let Self {
+            location,
+            connect,
+            keep,
+            node,
+            allow_incomplete,
+            take_over,
+            list,
+            verify,
+            id,
+            remote,
+            copying,
+        } = self;
         let (runtime, instance_credentials) = (Handle::current(), copying.instance_credentials);
         if list || verify {
             let open = move || Repository::for_reading(&location, instance_credentials, runtime);
             if list {
-                let rows = copying.supervise(move |_| open()?.describe()).await?;
-                return Ok(print_padded(output, &COLUMNS, &rows)?);
+                let work = move |_: Pace<'_>| {
+                    inspect::list(&open()?, Access { url: remote.as_deref(), instance_credentials })
+                };
+                let table = copying.supervise(work).await?;
+                print_padded(output, &table.columns, &table.rows)?;
+                output.flush()?;
+                return Ok(write!(io::stderr(), "{}", table.notes)?);
             }
-            let text = copying.supervise(move |pace| read_back(&open()?, id.as_deref(), pace)).await?;
-            return Ok(writeln!(output, "{text}")?);
+            let work = move |pace: Pace<'_>| {
+                inspect::verify(
+                    &open()?,
+                    id.as_deref(),
+                    Access { url: remote.as_deref(), instance_credentials },
+                    pace,
+                )
+            };
+            return Ok(writeln!(output, "{}", copying.supervise(work).await?)?);
         }
-        let repository = Repository::at(&location, instance_credentials, runtime.clone());
-        let repository = repository.map_err(|error| Failure::Failed(error.to_string()))?;
-        let cluster = connect.open().await?;
-        let scope = nodes::scope(&cluster, node, allow_incomplete).await?;
-        let keep = keep.map(|count| count as usize);
-        let terms = Terms { is_dry_run: copying.dry_run, allows_incomplete: allow_incomplete, keep };
+        let is_dry_run = copying.dry_run;
+        let connecting = async {
+            let cluster = connect.open().await?;
+            if !is_dry_run {
+                nodes::report_attempt(&cluster).await;
+            }
+            Ok::<_, Failure>(cluster)
+        };
+        let (repository, cluster) = match Repository::at(&location, instance_credentials, runtime.clone()) {
+            Ok(repository) => (repository, connecting.await?),
+            Err(error) => {
+                drop(tokio::time::timeout(REPORT_TIMEOUT, connecting).await);
+                return Err(Failure::Failed(error.to_string()));
+            }
+        };
         let work = move |pace: Pace<'_>| {
+            if !is_dry_run {
+                overlap::await_turn(&repository, pace)?;
+            }
+            let scope = runtime.block_on(nodes::scope(&cluster, node, allow_incomplete))?;
+            let (keep, takeover) = (keep.map(|count| count as usize), take_over.as_deref());
+            let terms = Terms { is_dry_run, allows_incomplete: allow_incomplete, keep, takeover };
             let ask = |node, request| Ok(runtime.block_on(nodes::ask(&cluster, node, request))?);
             backup::run(&repository, &scope, terms, &ask, pace)
         };
         Ok(writeln!(output, "{}", copying.supervise(work).await?)?)
     }
-}
-
-fn read_back(repository: &Repository, id: Option<&str>, pace: Pace<'_>) -> Result<String> {
-    let manifest = repository.choose(id)?;
-    let censuses = source::verify_and_mark_corrupt(repository, &manifest, pace)?;
-    let all = Vec::from_iter(&censuses);
-    let gaps = coverage::newest(&all).map(|newest| newest.gaps(&all)).unwrap_or_default();
-    let state = if gaps.is_empty() && !manifest.is_incomplete {
-        "complete and verified"
-    } else {
-        "verified, but INCOMPLETE"
-    };
-    Ok(format!("{gaps}The backup of {} in {} is {state}.", manifest.created, repository.shown))
 }

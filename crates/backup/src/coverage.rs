@@ -9,6 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::manifest::Node;
+use crate::offloaded::Offloaded;
 use crate::repair::{Logs, PartitionKey, damaged, for_each_batch};
 use crate::report::Restored;
 use klamm_base::error::StorageError;
@@ -46,6 +47,13 @@ pub(crate) struct Replicas {
     /// True if its log has unreadable records.
     #[serde(default)]
     is_damaged: bool,
+    /// The offsets of those.
+    #[serde(default)]
+    holes: Option<String>,
+    #[serde(default)]
+    log_end: Option<Offset>,
+    #[serde(default)]
+    offloaded: Option<Offloaded>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,11 +76,14 @@ impl Census {
         let of_topic = |topic: &Arc<TopicImage>| {
             let partitions = topic.partitions().map(|(number, partition)| {
                 let log = logs.get(topic.id, number);
-                let has_log = log.is_some();
+                let (has_log, damaged) = (log.is_some(), log.as_deref().filter(|log| has_holes(log)));
                 let replicas = Replicas {
                     in_sync: [&partition.isr[..], &partition.elr].concat(),
                     founder: (partition.partition_epoch == 0).then_some(partition.leader),
-                    is_damaged: log.is_some_and(|log| has_holes(&log)),
+                    is_damaged: damaged.is_some(),
+                    holes: damaged.map(|log| log.flaws().offsets().to_string()),
+                    log_end: log.as_ref().map(|log| log.offsets().log_end),
+                    offloaded: log.as_deref().and_then(Offloaded::of),
                     has_log,
                     has_begun: has_log || !unapplied.contains(&(topic.id, number)),
                 };
@@ -108,6 +119,7 @@ impl Census {
             for (number, now) in partitions {
                 let then = earlier.replicas(id, *number);
                 now.has_log &= then.is_some_and(|then| then.has_log);
+                now.log_end = then.and_then(|then| then.log_end);
                 now.has_begun &= then.is_some();
                 now.is_damaged |= then.is_some_and(|then| then.is_damaged);
                 now.in_sync
@@ -149,11 +161,9 @@ impl Census {
     /// Empty if they have all.
     pub fn gaps(&self, copied: &[&Self]) -> String {
         let line = |wanted: Coverage, problem: &str| {
-            let of_topics = self.topics.iter().flat_map(|(id, (name, partitions))| {
-                let found =
-                    partitions.keys().filter(move |number| self.coverage(id, **number, copied) == wanted);
-                found.map(move |number| (name, *number))
-            });
+            let found =
+                self.partitions().filter(|(id, _, number)| self.coverage(id, *number, copied) == wanted);
+            let of_topics = found.map(|(_, name, number)| (name, number));
             let names: Vec<_> = BTreeSet::from_iter(of_topics)
                 .iter()
                 .map(|(name, number)| format!("{name}-{number}"))
@@ -165,8 +175,39 @@ impl Census {
             line(Coverage::Missing, "are missing"),
             line(Coverage::Damaged, "have damaged records, which klamm doctor names"),
             line(Coverage::Behind, "were not in sync on the copied nodes, and lack records"),
+            self.lacking_offsets(copied),
         ];
         lines.into_iter().flatten().collect()
+    }
+
+    /// Each partition with its topic's id and name.
+    fn partitions(&self) -> impl Iterator<Item = (&str, &str, i32)> {
+        self.topics
+            .iter()
+            .flat_map(|(id, (name, all))| all.keys().map(move |number| (&**id, &**name, *number)))
+    }
+
+    fn lacking_offsets(&self, copied: &[&Self]) -> Option<String> {
+        let of_partition = |(id, name, number)| {
+            let mut copies = copied.iter().filter_map(|one| one.replicas(id, number));
+            let offsets = match self.coverage(id, number, copied) {
+                Coverage::Damaged => format!("at the offsets {}", copies.find_map(|one| one.holes.as_ref())?),
+                Coverage::Behind => format!("from offset {} on", copies.filter_map(|one| one.log_end).max()?),
+                Coverage::Complete | Coverage::Empty | Coverage::Missing => return None,
+            };
+            Some(format!("{name}-{number} {offsets}"))
+        };
+        let names = Vec::from_iter(BTreeSet::from_iter(self.partitions().filter_map(of_partition)));
+        (!names.is_empty()).then(|| format!("The backup lacks {}.\n", ShortList(&names)))
+    }
+
+    /// Returns the records that a restore may need from tiered storage, whichever copy it chooses.
+    pub fn offloaded(&self, copied: &[&Self]) -> Vec<Offloaded> {
+        let of_partition = |(id, _, number)| {
+            let copies = copied.iter().filter_map(|one| one.replicas(id, number)?.offloaded.as_ref());
+            copies.max_by_key(|one| (one.offsets.end, one.offsets.start)).cloned()
+        };
+        self.partitions().filter_map(of_partition).collect()
     }
 }
 
@@ -206,12 +247,12 @@ pub(crate) fn describe(image: &Image, chosen: &Logs, copied: &[&Census]) -> Vec<
             let (coverage, log) = (newest.coverage(&id, number, copied), chosen.get(&(topic.id, number)));
             let offsets = log.map(|log| log.offsets()).map(|offsets| offsets.log_start..offsets.log_end);
             let source = log.map_or(partition.leader, |log| log.shared.store.properties().node_id);
+            let is_damaged = log.is_some_and(|log| has_holes(log));
             restored.push(Restored {
                 partition: TopicPartition { topic: Arc::clone(&topic.name), partition: number },
                 offsets: offsets.or((coverage == Coverage::Empty).then_some(0..0)),
-                source: format!("node {source}"),
-                is_behind: ![Coverage::Complete, Coverage::Empty].contains(&coverage)
-                    || log.is_some_and(|log| has_holes(log)),
+                source: format!("node {source}{}", if is_damaged { ", DAMAGED" } else { "" }),
+                is_behind: ![Coverage::Complete, Coverage::Empty].contains(&coverage) || is_damaged,
             });
         }
     }

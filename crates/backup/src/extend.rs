@@ -9,10 +9,12 @@ use std::sync::Arc;
 use crate::bucket::Remote;
 use crate::error::{Result, failed};
 use crate::founding::{drop_logs, put_topic};
+use crate::offloaded::show;
 use crate::outcome::Backed;
 use crate::pace::Pace;
 use crate::repair::{Logs, PartitionKey, Repairs};
 use crate::report::Restored;
+use crate::retention::Oldest;
 use crate::tiered::{Tiered, find_logs};
 use klamm_base::types::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use klamm_log::{LogManager, Reason, TierState};
@@ -27,6 +29,8 @@ pub(crate) struct Extension {
     pub taken_ms: TimestampMs,
     /// Partitions whose logs are those of the bucket.
     pub tiered: BTreeMap<PartitionKey, Tiered>,
+    /// First segments of the logs that begin in the bucket.
+    pub oldest: BTreeMap<PartitionKey, Oldest>,
     /// Problems of the tiered partitions that stay as in the backup.
     pub notes: BTreeMap<PartitionKey, String>,
     /// Tiered topics that were deleted and created again after the backup, and replace the backup's.
@@ -58,7 +62,9 @@ fn choose(backup: &TierState, bucket: &Tiered) -> Choice {
     let epochs = epoch_at(&backup.epochs, last).zip(epoch_at(&theirs.epochs, last));
     if epochs.is_some_and(|(ours, theirs)| ours != theirs) {
         Choice::Diverged
-    } else if theirs.log_end <= own.log_end {
+    } else if theirs.log_end <= own.log_end
+        || theirs.log_start == theirs.log_end && own.log_start < own.log_end
+    {
         Choice::Backup
     } else if bucket.missing.iter().any(|gap| gap.start < own.log_end && gap.end > backup.local_start) {
         Choice::Damaged
@@ -87,7 +93,9 @@ pub(crate) fn replace_logs_from_tier(
             replaced.push(Arc::clone(&old.name));
         }
     }
-    let (found, unknown) = find_logs(remote.bucket, image, &remote.state, remote.runtime, pace)?;
+    let backup_ms = backed.as_ref().map_or(0, |backed| backed.manifest.created_ms());
+    let (found, unknown) =
+        find_logs(remote.bucket, image, &remote.state, (logs, backup_ms), remote.runtime, pace)?;
     let is_empty =
         |name: &str| may_be_tiered(name) && !image.is_tiered(name) && of_backup.topics.get(name).is_none();
     let empty = image.topics.iter().map(|topic| &topic.name).filter(|name| is_empty(name)).cloned().collect();
@@ -99,9 +107,8 @@ pub(crate) fn replace_logs_from_tier(
             let (state, start) = (log.tier_state(), tiered.start.log_start);
             let choice = choose(&state, &tiered);
             if choice != Choice::Bucket || is_kept {
-                if choice != Choice::Diverged {
-                    log.expire_before(start.min(state.local_start), state.generation);
-                }
+                log.expire_before(deleted_end(choice, &state, &tiered), state.generation);
+                extension.oldest.extend(tiered.oldest_of_backup.map(|oldest| (key, oldest)));
                 extension.notes.extend(
                     note(choice, &state, &tiered).map(|note| (key, format!("{}: {note}", log.name()))),
                 );
@@ -110,7 +117,7 @@ pub(crate) fn replace_logs_from_tier(
             if state.offsets.log_start < start {
                 tiered.lost.insert(
                     0,
-                    format!("{} to {} (deleted since the backup)", state.offsets.log_start, start - 1),
+                    format!("{} to {} (deleted since the backup); --keep-topic restores what the backup has instead", state.offsets.log_start, start - 1),
                 );
             }
         } else if is_kept {
@@ -122,31 +129,45 @@ pub(crate) fn replace_logs_from_tier(
             log.restart_after_remote(&tiered.start)?;
             logs.insert(key, log);
         }
+        extension.oldest.extend(tiered.oldest.map(|oldest| (key, oldest)));
         extension.tiered.insert(key, tiered);
     }
     backed.iter_mut().for_each(|backed| extension.amend(image, logs, &mut backed.partitions));
     Ok(extension)
 }
 
-/// Describes the problem of a partition that stays as in the backup.
+/// Returns the end of the backup's first records that the lost cluster has deleted from the bucket since.
+fn deleted_end(choice: Choice, backup: &TierState, bucket: &Tiered) -> Offset {
+    let start = backup.offsets.log_start;
+    let first = bucket.lacking.first().filter(|gap| gap.start == start && choice != Choice::Diverged);
+    first.map_or(start, |gap| bucket.start.log_start.clamp(start, gap.end))
+}
+
+/// Describes the problems of a partition that stays as in the backup.
 fn note(choice: Choice, backup: &TierState, bucket: &Tiered) -> Option<String> {
-    let (start, local_start) = (backup.offsets.log_start.max(bucket.start.log_start), backup.local_start);
-    let after = bucket.start.log_end.max(start)..local_start;
-    let gap =
-        bucket.missing.iter().chain([&after]).find(|gap| gap.start.max(start) < gap.end.min(local_start));
-    match choice {
-        Choice::Diverged => {
-            Some("the bucket has other records than the backup, as after an earlier restore".to_owned())
-        }
-        Choice::Damaged => {
-            Some("its newer segments are not added, as objects before them are missing".to_owned())
-        }
-        Choice::Bucket | Choice::Backup => {
-            gap.map(|gap| format!(
-                "the OBJECTS ARE MISSING from offset {} to {}. Consumers and new replicas wait there, until you copy them \
-                 back, skip them with klamm delete-records, or delete the topic", gap.start, gap.end - 1))
-        }
-    }
+    let (start, end) = (backup.offsets.log_start, deleted_end(choice, backup, bucket));
+    let gaps = bucket.lacking.iter().map(|gap| gap.start.max(end)..gap.end);
+    let gaps = show(&Vec::from_iter(gaps.filter(|gap| !gap.is_empty())));
+    let notes = [
+        (
+            choice == Choice::Diverged,
+            "the bucket has other records than the backup, as after an earlier restore",
+        ),
+        (choice == Choice::Damaged, "its newer segments are not added, as objects before them are missing"),
+        (
+            start < end,
+            &format!("the offsets {start} to {} are LOST, as the bucket no longer has them", end - 1),
+        ),
+        (
+            !gaps.is_empty(),
+            &format!(
+                "the OBJECTS ARE MISSING from offset {gaps}. Consumers and new replicas wait there, until you copy them \
+                 back, skip them with klamm delete-records, or delete the topic"
+            ),
+        ),
+    ];
+    let notes: Vec<_> = notes.into_iter().filter_map(|(applies, note)| applies.then_some(note)).collect();
+    (!notes.is_empty()).then(|| notes.join("; "))
 }
 
 /// Takes newer topics from the snapshot, also tiered ones in place of deleted ones, and the newer partitions and settings of tiered ones, such as a longer retention.
@@ -236,8 +257,8 @@ mod tests {
             TierState { offsets, local_start: 10, epochs: vec![(0, 0), (3, 15)], ..TierState::default() };
         let choice = |log_end, epochs: &[(LeaderEpoch, Offset)], gap: Option<std::ops::Range<Offset>>| {
             let start = RemoteStart { log_end, epochs: epochs.to_vec(), ..RemoteStart::default() };
-            let (topic, missing) = ("t".into(), Vec::from_iter(gap));
-            let bucket = Tiered { topic, start, lost: Vec::new(), missing, oldest: None, is_confirmed: true };
+            let lacking = Vec::from_iter((log_end < 10).then_some(log_end..10));
+            let bucket = Tiered { start, missing: Vec::from_iter(gap), lacking, ..Tiered::default() };
             let choice = choose(&backup, &bucket);
             (choice, note(choice, &backup, &bucket).is_some())
         };

@@ -12,16 +12,19 @@ use uuid::Uuid;
 
 use crate::error::{BackupError, Result, at, failed};
 use crate::layout::{self, DYNAMIC_TLS, SINGLE_VOTER};
+use crate::lineage::{Lineage, Restore};
 use crate::repair::{Logs, PartitionKey, Repairs, Reset, commit_all, logs_of};
 use crate::target::STAGING;
 use klamm_base::error::StorageError;
 use klamm_base::process::private;
 use klamm_base::types::{NodeId, Offset, kafka_id, random_kafka_id};
+use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
+use klamm_config::dynamic::LINEAGE;
 use klamm_config::meta_properties::{self, MetaProperties};
 use klamm_log::{LogManager, Reason};
 use klamm_metadata::image::UNASSIGNED;
-use klamm_metadata::recover::{Recovery, only_node, setting};
+use klamm_metadata::recover::{Recovery, mark_restored, only_node, setting};
 use klamm_metadata::{ConfigResource, Image, TopicImage, snapshot};
 use klamm_quorum::offline::OfflineLog;
 use klamm_records::metadata_record::{PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
@@ -32,9 +35,9 @@ use klamm_storage::{Durability, Key, Ops, Store};
 const SCHEMAS_REPLICAS: usize = 3;
 
 /// What the configuration of the restored node says about it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Member {
-    pub node_id: NodeId,
+    pub config: BrokerConfig,
     /// Voters of a static quorum; empty for a dynamic one.
     pub voters: Vec<NodeId>,
     /// Id that the other nodes expect, if any.
@@ -56,7 +59,7 @@ impl Identity {
     pub fn new(store: &MetaProperties, member: Option<&Member>) -> Self {
         let cluster_id = member.and_then(|member| member.cluster_id.clone());
         Self {
-            node_id: member.map_or(store.node_id, |member| member.node_id),
+            node_id: member.map_or(store.node_id, |member| member.config.node_id),
             cluster_id: cluster_id.unwrap_or_else(|| kafka_id(random_id())),
             voters: member.map(|member| member.voters.clone()).unwrap_or_default(),
             is_configured: member.is_some(),
@@ -94,6 +97,18 @@ fn apply(image: &mut Image, record: impl Into<Record>) -> Result<()> {
     image
         .apply(&record.into())
         .map_err(|error| BackupError::Failed(format!("the metadata is invalid: {error}")))
+}
+
+/// Sets or deletes a cluster-wide key.
+pub(crate) fn set_for_cluster(image: &mut Image, name: &str, value: Option<&str>) -> Result<()> {
+    apply(image, setting(&ConfigResource::cluster(), name, value))
+}
+
+/// Records that the cluster is a new copy of this backup.
+pub(crate) fn extend_lineage(image: &mut Image, from: String) -> Result<()> {
+    let mut lineage = Lineage::of(image);
+    lineage.0.push(Restore { id: rand::random(), from });
+    set_for_cluster(image, LINEAGE, Some(&serde_json::json!(lineage).to_string()))
 }
 
 /// Replaces the topic of the same name, if any, by a topic of `from` with its configuration, under this id.
@@ -190,8 +205,7 @@ fn rename(store: Store, identity: &Identity) -> Result<()> {
     };
     let mut ops = Ops::new();
     ops.put(&Key::MetaProperties, properties.render());
-    // The node has lost records, even if the operating system has kept running.
-    ops.delete(&Key::BootId);
+    mark_restored(&mut ops);
     store.commit_blocking(ops, Durability::Disk)?;
     store.close()?;
     let file = directory.join(meta_properties::FILE);

@@ -15,12 +15,14 @@
 //! Modules:
 //!
 //! - on a node: `checkpoints` and `pauses` serve the requests in [`wire`];
-//! - `backup` runs `capture` and `upload`; `coverage` finds incomplete partitions;
+//! - `backup` runs `capture` and `upload`; `lineage` admits its cluster, and `overlap` lets it wait for an earlier run;
+//! - `verdict` decides whether a backup is complete, from `coverage` and `offloaded`; `inspect` lists and verifies;
 //! - `repository` is the location of backups, with a `manifest` for each; `layout` names the files of a node;
 //! - `restore` is the pipeline. Its sources are `source` (a backup) and `bucket` with `tiered` (tiered storage). `merge`
 //!   and `extend` plan the logs, [`repair`] reconciles the coordinators with them, also for `klamm recover`, and
 //!   `founding` writes and verifies the cluster;
-//! - `retention` finds expired records, and `room` a lack of disk space; [`report`] has the table of partitions;
+//! - `retention` holds expired records, and `defaults` restores those for topics;
+//! - `room` finds a lack of disk space; [`report`] has the table of partitions;
 //! - [`pace`]: throttle, progress and interruption; `parallel`: threads; `command`, `nodes`: the command lines.
 
 mod backup;
@@ -29,14 +31,19 @@ mod capture;
 mod checkpoints;
 mod command;
 mod coverage;
+mod defaults;
 mod error;
 mod extend;
 mod founding;
+mod inspect;
 mod layout;
+mod lineage;
 mod manifest;
 mod merge;
 mod nodes;
+mod offloaded;
 mod outcome;
+mod overlap;
 pub mod pace;
 mod parallel;
 mod pauses;
@@ -54,6 +61,7 @@ pub mod target;
 mod tests;
 mod tiered;
 mod upload;
+mod verdict;
 pub mod wire;
 
 pub use checkpoints::Checkpoints;

@@ -5,10 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use ring::digest;
 use serde::{Deserialize, Serialize};
 
+use crate::coverage::{self, Census};
 use crate::error::{Result, damaged, failed};
-use crate::layout::{self, LAST_COMMIT};
+use crate::layout::{self, LAST_COMMIT, SNAPSHOTS, STORE};
+use crate::lineage::Writer;
+use crate::offloaded::Offloaded;
 use klamm_base::types::{NodeId, Offset, TimestampMs};
 use klamm_config::meta_properties;
+use klamm_protocol::batch::BatchView;
+use klamm_storage::FileCheck;
 
 /// Format 1 is a directory with one backup, whose files are in `node-ID/`.
 pub(crate) const FORMAT: u32 = 2;
@@ -16,10 +21,12 @@ pub(crate) const FORMAT: u32 = 2;
 pub(crate) const FILES: &str = "files";
 /// Suffix of [`Entry::corruption_marker`].
 pub(crate) const CORRUPT: &str = ".corrupt";
+/// Topics by which a cluster is recognized. Those of the coordinators come first, as they stay.
+const IDENTITIES_MAX: usize = 100;
 const NODE_PREFIX: &str = "node-";
 const ID_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Manifest {
     pub format: u32,
     pub cluster_id: String,
@@ -34,6 +41,16 @@ pub(crate) struct Manifest {
     /// Ids of directories and topics. Unlike its own id, they tell a cluster from a new one with the same configuration.
     #[serde(default)]
     pub identities: BTreeSet<String>,
+    #[serde(default)]
+    pub writer: Writer,
+    /// Lines that name what an incomplete backup lacks.
+    #[serde(default)]
+    pub gaps: String,
+    /// Location of tiered storage, if the backup needs it.
+    #[serde(default)]
+    pub remote: Option<String>,
+    #[serde(default)]
+    pub offloaded: Vec<Offloaded>,
     pub nodes: Vec<Node>,
 }
 
@@ -68,6 +85,20 @@ pub(crate) struct Entry {
     /// older copy of its directory reuses file numbers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
+    /// True if the checksums inside the file match too. `sha256` cannot tell of corruption before the upload.
+    #[serde(default)]
+    pub is_checked: bool,
+}
+
+/// Returns the check of the checksums inside a node's file, if it has any.
+pub(crate) fn inner_check(path: &str) -> Option<FileCheck> {
+    match path.split_once('/')? {
+        (STORE, name) => FileCheck::of(name),
+        (SNAPSHOTS, _) => Some(FileCheck::whole(|file| {
+            BatchView::all(&file.to_vec().into()).all(|batch| batch.is_ok_and(|batch| batch.crc_matches()))
+        })),
+        _ => None,
+    }
 }
 
 /// Checksum of a file.
@@ -141,6 +172,18 @@ impl Node {
 }
 
 impl Manifest {
+    /// Records what the checkpoints with these censuses have and lack.
+    pub fn describe(&mut self, censuses: &[Census]) {
+        let all = Vec::from_iter(censuses);
+        let Some(newest) = coverage::newest(&all) else { return };
+        (self.gaps, self.offloaded) = (newest.gaps(&all), newest.offloaded(&all));
+        self.is_incomplete |= !self.gaps.is_empty();
+        let topics = censuses.iter().flat_map(|census| &census.topics);
+        let topics: BTreeSet<_> = topics.map(|(id, (name, _))| (!name.starts_with('_'), id)).collect();
+        let topics = topics.into_iter().take(IDENTITIES_MAX).map(|(_, id)| id);
+        self.identities = censuses.iter().map(|census| &census.directory_id).chain(topics).cloned().collect();
+    }
+
     pub fn files(&self) -> impl Iterator<Item = &Entry> {
         self.nodes.iter().flat_map(|node| &node.files)
     }

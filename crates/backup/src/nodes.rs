@@ -20,6 +20,21 @@ const FENCING_TIMEOUT: Duration = Duration::from_secs(25);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
+/// Tells the cluster that a run begins, for the alert on runs that never succeed. Without a quorum, and on an earlier
+/// release, the run continues without that.
+pub(crate) async fn report_attempt(cluster: &Cluster) {
+    let cluster = cluster.with_own_connections();
+    let reporting = async {
+        for broker in cluster.describe(false).await.ok()?.brokers {
+            if ask(&cluster, broker.broker_id.0, Request::Attempt).await.is_ok() {
+                break;
+            }
+        }
+        Some(())
+    };
+    tokio::time::timeout(PROBE_TIMEOUT, reporting).await.ok();
+}
+
 /// Finds the live brokers, among which the `named` ones must be.
 pub(crate) async fn scope(
     cluster: &Cluster,

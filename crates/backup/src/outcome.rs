@@ -11,9 +11,11 @@ use crate::repair::{PartitionKey, Repairs};
 use crate::report::{self, Restored};
 use crate::retention;
 use crate::tiered::Tiered;
+use crate::verdict::{State, Verdict};
 use klamm_base::process::shell;
 use klamm_command::{join, print_padded};
 use klamm_metadata::Image;
+use klamm_metadata::recover::ShortList;
 use klamm_remote::{DEFAULT_PARTITIONS, TOPIC as REMOTE_TOPIC};
 
 type Output<'a> = &'a mut (dyn Write + Send);
@@ -34,8 +36,18 @@ const SECURED: &str = "Warning: the cluster has users or ACLs. Add its security 
 pub(crate) struct Backed {
     pub manifest: Manifest,
     pub partitions: Vec<Restored>,
-    /// Defaults for topics that the new cluster stores, because the original had them in its configuration.
+    pub verdict: Verdict,
+    /// Ids of the backups that the restore passes over.
+    pub newer: Vec<String>,
+}
+
+/// Settings that a restore gives the new cluster.
+#[derive(Debug)]
+pub(crate) struct Stored {
+    /// Defaults for topics that the original had in its configuration.
     pub defaults: BTreeMap<String, String>,
+    /// Partitions with records beyond their retention, which is on hold.
+    pub expired: Vec<String>,
 }
 
 /// Result of a restore, or of its dry run.
@@ -44,8 +56,7 @@ pub(crate) struct Outcome {
     pub backed: Option<Backed>,
     extension: Option<Extension>,
     repairs: Repairs,
-    /// Partitions with records beyond their retention.
-    expired: Vec<String>,
+    stored: Stored,
     warnings: Vec<&'static str>,
     /// Number of partitions of the topic of tiered storage, unless it is the default.
     remote_partitions: Option<i32>,
@@ -67,7 +78,7 @@ impl Outcome {
         backed: Option<Backed>,
         extension: Option<Extension>,
         repairs: Repairs,
-        expired: Vec<String>,
+        stored: Stored,
         identity: Identity,
         is_dry_run: bool,
     ) -> Self {
@@ -91,7 +102,7 @@ impl Outcome {
             backed,
             extension,
             repairs,
-            expired,
+            stored,
             identity,
             is_dry_run,
         }
@@ -103,7 +114,14 @@ impl Outcome {
             .iter()
             .try_for_each(|extension| print_bucket(output, extension, self.backed.is_some()))?;
         write!(output, "{}", self.repairs)?;
-        let options = retention::warn(output, &self.expired)?;
+        let pairs = join(self.stored.defaults.iter().map(|(name, value)| format!("{name}={value}")), ", ");
+        if !pairs.is_empty() {
+            writeln!(
+                output,
+                "The original's defaults for topics apply until a node's configuration sets them: {pairs}."
+            )?;
+        }
+        retention::warn(output, &self.stored.expired)?;
         self.warnings.iter().try_for_each(|warning| writeln!(output, "{warning}"))?;
         if self.is_dry_run {
             return writeln!(output, "Dry run: nothing was changed.");
@@ -112,8 +130,6 @@ impl Outcome {
         let data = shell::word(&start.data.display().to_string());
         if *is_configured {
             let others = join(voters.iter().filter(|id| *id != node_id), ", ");
-            let added =
-                if options.is_empty() { String::new() } else { format!(" Add{options} on every node.") };
             let then = if voters.is_empty() {
                 " It has the only replicas: in a cluster, let empty nodes join it, and run klamm rebalance with \
                  --replication-factor."
@@ -122,12 +138,13 @@ impl Outcome {
                 String::new()
             } else {
                 format!(
-                    " Only then start node(s) {others} with empty directories: they get their replicas from it."
+                    " Only then start node(s) {others} with empty directories: they get their replicas from it. If \
+                     klamm.cluster.auto.create is false, override it with true for that start."
                 )
             };
             return writeln!(
                 output,
-                "Restored as node {node_id} of the new cluster {cluster_id}, in {data}.\nStart it as usual.{then}{added} \
+                "Restored as node {node_id} of the new cluster {cluster_id}, in {data}.\nStart it as usual.{then} \
                  Restart all clients."
             );
         }
@@ -145,28 +162,33 @@ impl Outcome {
         writeln!(
             output,
             "Restored as node {node_id} of the new single-node cluster {cluster_id}. Restart all clients after you start it:\n  \
-             {command} --data-dir {data}{options} --override node.id={node_id}"
+             {command} --data-dir {data} --override node.id={node_id}"
         )
     }
 }
 
-fn print_backup(output: Output<'_>, Backed { manifest, partitions, defaults }: &Backed) -> io::Result<()> {
+fn print_backup(
+    output: Output<'_>,
+    Backed { manifest, partitions, verdict, newer }: &Backed,
+) -> io::Result<()> {
     let Manifest { cluster_id, created, nodes, .. } = manifest;
     let nodes = join(nodes.iter().map(|node| node.id), ", ");
+    let checked = if verdict.state == State::Damaged { "It is DAMAGED" } else { "All checksums match" };
+    writeln!(output, "Backup of cluster {cluster_id} at {created}, with node(s) {nodes}. {checked}.")?;
+    report::print(output, partitions)?;
+    write!(output, "{}", verdict.lacks)?;
+    let Some(newest) = newer.last() else { return Ok(()) };
     writeln!(
         output,
-        "Backup of cluster {cluster_id} at {created}, with node(s) {nodes}. All checksums match."
-    )?;
-    report::print(output, partitions)?;
-    if !defaults.is_empty() {
-        let pairs = join(defaults.iter().map(|(name, value)| format!("{name}={value}")), ", ");
-        writeln!(output, "The node's defaults for topics become dynamic defaults of the cluster: {pairs}.")?;
-    }
-    Ok(())
+        "Warning: this passes over {} newer backup(s): {}. klamm backup --list shows what they lack, and --id restores one. \
+         The new cluster continues the backups in this location only after klamm backup --take-over {newest}.",
+        newer.len(),
+        ShortList(newer)
+    )
 }
 
 fn print_bucket(output: Output<'_>, extension: &Extension, has_backup: bool) -> io::Result<()> {
-    let Extension { taken_ms, tiered, notes, replaced, empty, unknown, groups } = extension;
+    let Extension { taken_ms, tiered, notes, replaced, empty, unknown, groups, .. } = extension;
     let mut logs: Vec<_> = tiered.iter().collect();
     logs.sort_by_key(|((_, number), log)| (&log.topic, *number));
     if has_backup {

@@ -1,7 +1,9 @@
 //! Blocking work on several threads.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -31,4 +33,17 @@ pub(crate) fn map<I: Send, T: Send>(
     let mut results = results.into_inner();
     results.sort_by_key(|(index, result)| (matches!(result, Err(BackupError::Interrupted)), *index));
     results.into_iter().map(|(_, result)| result).collect()
+}
+
+/// Does some work while another thread calls `tick` at an interval.
+pub(crate) fn with_timer<T>(interval: Duration, tick: impl Fn() + Send, work: impl FnOnce() -> T) -> T {
+    thread::scope(|scope| {
+        let (_working, ended) = mpsc::channel::<()>();
+        scope.spawn(move || {
+            while ended.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
+                tick();
+            }
+        });
+        work()
+    })
 }

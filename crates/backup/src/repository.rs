@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use bytes::Bytes;
-use indicatif::HumanBytes;
 use tokio::runtime::Handle;
 
 use crate::error::{BackupError, Result, damaged, failed};
@@ -174,6 +173,12 @@ impl Repository {
         }
     }
 
+    /// Returns the ids of the backups after this one.
+    pub fn newer_than(&self, manifest: &Manifest) -> Result<Vec<String>> {
+        let own = manifest.id();
+        Ok(self.ids()?.into_iter().filter(|id| Some(id) > own.as_ref()).collect())
+    }
+
     fn empty(&self) -> BackupError {
         let shown = &self.shown;
         BackupError::Failed(match self.get(UNFINISHED) {
@@ -186,7 +191,7 @@ impl Repository {
     }
 
     /// Lists the directories that have the files of a backup.
-    fn sizes(&self, manifest: &Manifest) -> Result<BTreeMap<String, u64>> {
+    pub fn sizes(&self, manifest: &Manifest) -> Result<BTreeMap<String, u64>> {
         let directories: BTreeSet<_> =
             manifest.files().filter_map(|file| file.object.split('/').next()).collect();
         let mut sizes = BTreeMap::new();
@@ -215,32 +220,5 @@ impl Repository {
                 (true, true) | (false, false) => Ok(()),
             }
         })
-    }
-
-    /// Describes each backup: its id, time, state, nodes and size.
-    pub fn describe(&self) -> Result<Vec<Vec<String>>> {
-        let row = |id: &str, manifest: Result<Manifest>, sizes: &BTreeMap<String, u64>| match manifest {
-            Ok(manifest) => {
-                let state =
-                    match (manifest.files().all(|file| file.seems_intact(sizes)), manifest.is_incomplete) {
-                        (false, _) => "DAMAGED",
-                        (true, true) => "INCOMPLETE",
-                        (true, false) => "complete",
-                    };
-                let nodes = klamm_command::join(manifest.nodes.iter().map(|node| node.id), ",");
-                let size = HumanBytes(manifest.bytes()).to_string();
-                Ok(vec![id.to_owned(), manifest.created, state.to_owned(), nodes, size])
-            }
-            Err(BackupError::Failed(_)) => Ok([id, "-", "DAMAGED", "-", "-"].map(str::to_owned).to_vec()),
-            Err(error) => Err(error),
-        };
-        let ids = self.ids()?;
-        if ids.is_empty() {
-            let manifest = self.choose(None)?;
-            let sizes = self.sizes(&manifest)?;
-            return Ok(vec![row("-", Ok(manifest), &sizes)?]);
-        }
-        let sizes = self.list(FILES)?;
-        ids.iter().map(|id| row(id, self.manifest(id), &sizes)).collect()
     }
 }

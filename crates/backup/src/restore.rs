@@ -11,18 +11,20 @@ use crate::bucket::Remote;
 use crate::coverage::{self, Census};
 use crate::error::{Result, failed};
 use crate::founding::{self, Identity, Member};
-use crate::manifest::{Manifest, node_directory};
-use crate::outcome::{Backed, Outcome};
+use crate::manifest::{Manifest, id_at, node_directory};
+use crate::offloaded::{Access, Tier};
+use crate::outcome::{Backed, Outcome, Stored};
 use crate::pace::Pace;
 use crate::repair::{Logs, Repairs, Reset};
 use crate::repository::Repository;
-use crate::source::{self, Placement};
+use crate::source::{self, Flawed, Placement};
 use crate::target::{NewDataDirectory, STAGING};
-use crate::{extend, merge, retention, room};
+use crate::verdict::{State, Verdict};
+use crate::{defaults, extend, merge, retention, room};
 use klamm_base::clock::Clock;
 use klamm_base::process::temporary::Temporary;
 use klamm_metadata::Image;
-use klamm_metadata::recover::{Recovery, add_defaults};
+use klamm_metadata::recover::Recovery;
 use klamm_remote::TOPIC as REMOTE_TOPIC;
 use klamm_remote::bucket::Bucket;
 
@@ -37,6 +39,7 @@ pub(crate) struct Order<'a> {
     /// `None` without the node's configuration.
     pub member: Option<&'a Member>,
     pub is_dry_run: bool,
+    pub instance_credentials: bool,
 }
 
 /// Opened sources. The stores are copies, which the plan may change.
@@ -60,7 +63,9 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
         .as_ref()
         .map_or((&*temporary, Placement::Temporary), |one| (one.staging(), Placement::Lasting));
     let Stores { opened, mut image, mut logs, mut backed } = match (backup, &remote) {
-        (Some((repository, manifest)), _) => open_backup(repository, manifest, first, scratch.path(), pace)?,
+        (Some((repository, manifest)), _) => {
+            open_backup(order, repository, manifest, first, scratch.path(), pace)?
+        }
         (None, Some(remote)) => {
             let opened = remote.open_store(first.0)?;
             let logs = merge::choose(&remote.image, [&**opened.logs()].into_iter());
@@ -90,7 +95,8 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
     let source_ms = backed.as_ref().map(|backed| backed.manifest.created_ms());
     let source_ms = source_ms.or(extension.as_ref().map(|one| one.taken_ms)).unwrap_or(now_ms);
     let replaced = extension.as_ref().map_or(&[][..], |one| &one.replaced);
-    let mut repairs = Repairs::plan_with(&image, &logs, Reset::All, replaced)?;
+    let mut repairs =
+        Repairs::plan_with(&image, &logs, Reset::All, replaced, backed.as_ref().map(|_| now_ms))?;
     let keeps_schemas = order.kept_topics.iter().any(|name| name == klamm_registry::TOPIC);
     let schemas = remote.as_ref().filter(|_| !keeps_schemas).map_or(&[][..], |remote| &remote.schemas);
     if !schemas.is_empty() || backed.iter().flat_map(|one| &one.manifest.nodes).any(|node| node.has_registry)
@@ -106,8 +112,16 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
     let merged: u64 = merge::foreign(&logs, own).iter().map(|log| log.size_bytes()).sum();
     let first_bytes = backed.as_ref().map_or(0, |backed| backed.manifest.nodes[0].bytes());
     room::check(data, &leftovers, first_bytes.saturating_add(merged))?;
-    let oldest = |key| extension.as_ref().and_then(|one| one.tiered.get(&key)?.oldest);
-    let expired = retention::expired(&image, identity.node_id, &logs, oldest, now_ms);
+    let from = backed.as_ref().and_then(|backed| backed.manifest.id());
+    founding::extend_lineage(&mut image, from.unwrap_or_else(|| id_at(source_ms / 1_000)))?;
+    let config = order.member.map(|member| member.config.clone()).unwrap_or_default();
+    let defaults = backed.as_ref().map(|backed| &backed.manifest.nodes[0].topic_defaults);
+    let defaults = defaults.or(remote.as_ref().map(|remote| &remote.defaults)).cloned().unwrap_or_default();
+    let oldest = |key| extension.as_ref()?.oldest.get(&key).copied();
+    let stored = Stored {
+        defaults: defaults::restore(&mut image, &defaults, &config)?,
+        expired: retention::hold_expired(&mut image, (identity.node_id, &config), &logs, oldest, now_ms)?,
+    };
 
     if let Some(target) = target {
         let ends = logs.iter().map(|(key, log)| (*key, log.offsets().log_end)).collect();
@@ -120,12 +134,26 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
         remote.iter().try_for_each(|remote| remote.take_over(&identity.cluster_id, &image))?;
         target.finish(pace)?;
     }
-    Ok(Outcome::new(&image, backed, extension, repairs, expired, identity, is_dry_run))
+    Ok(Outcome::new(&image, backed, extension, repairs, stored, identity, is_dry_run))
 }
 
 /// Returns a backup with its largest node first, as the others' logs are copied twice.
 fn choose<'a>(repository: &'a Repository, id: Option<&str>) -> Result<(&'a Repository, Manifest)> {
     let mut manifest = repository.choose(id)?;
+    let ids = repository.ids()?;
+    if let Some(newest) = ids.last().filter(|_| id.is_none()) {
+        let writer = repository.manifest(newest)?.writer;
+        let foreign = manifest.id().filter(|id| !writer.lineage.includes(id, &manifest.writer.lineage));
+        if let Some(other) = writer.rival.filter(|rival| ids.contains(rival)).or(foreign) {
+            return failed(format!(
+                "{} has backups of two diverged copies of a cluster: {newest} is by {}, and {other} by {}. Choose the real \
+                 one's with --id",
+                repository.shown,
+                writer.lineage,
+                repository.manifest(&other)?.writer.lineage
+            ));
+        }
+    }
     repository.check_files(&manifest)?;
     manifest.nodes.sort_by_key(|node| std::cmp::Reverse(node.bytes()));
     Ok((repository, manifest))
@@ -143,32 +171,50 @@ fn prepare(
 }
 
 fn open_backup(
+    order: &Order<'_>,
     repository: &Repository,
-    manifest: Manifest,
+    mut manifest: Manifest,
     first: (&Path, Placement),
     scratch: &Path,
     pace: Pace<'_>,
 ) -> Result<Stores> {
     let stage = pace.stage("verified", manifest.bytes());
-    let (mut opened, mut censuses) = (Vec::new(), Vec::new());
+    let (mut opened, mut censuses, mut is_intact) = (Vec::new(), Vec::new(), true);
     for node in &manifest.nodes {
         let temporary = scratch.join(node_directory(node.id));
         let place = if opened.is_empty() { first } else { (&*temporary, Placement::Temporary) };
-        let corrupt = source::fetch(repository, node, place, &stage)?;
+        let Flawed { suspect, corrupt } = source::fetch(repository, node, place, &stage)?;
         source::refuse_corrupt(
             repository,
             &corrupt,
             "After klamm backup --verify, later backups do not reuse it",
         )?;
         let recovery = source::open(repository, &manifest.cluster_id, node, place.0)?;
+        is_intact &= suspect.is_empty() || source::scrub(node, &recovery, pace)?;
         censuses.push(Census::of_checkpoint(node, &recovery)?);
         opened.push(recovery);
     }
     let images = opened.iter().rev().map(Recovery::original_image);
-    let mut image =
-        images.max_by_key(|image| (image.epoch, image.offset)).cloned().unwrap_or_else(Image::empty);
+    let image = images.max_by_key(|image| (image.epoch, image.offset)).cloned().unwrap_or_else(Image::empty);
     let logs = merge::choose(&image, opened.iter().map(|one| &**one.logs()));
-    let partitions = coverage::describe(&image, &logs, &Vec::from_iter(&censuses));
-    let defaults = add_defaults(&mut image, &manifest.nodes[0].topic_defaults)?;
-    Ok(Stores { opened, image, logs, backed: Some(Backed { manifest, partitions, defaults }) })
+    let mut partitions = coverage::describe(&image, &logs, &Vec::from_iter(&censuses));
+    manifest.describe(&censuses);
+    let access = Access { url: None, instance_credentials: order.instance_credentials };
+    let missing = match order.bucket {
+        // The bucket's part of the report has them.
+        Some(_) => Ok(Vec::new()),
+        None => Tier::open(access, &manifest, &repository.runtime)?.missing(&manifest),
+    };
+    for (log, _) in
+        manifest.offloaded.iter().zip(missing.iter().flatten()).filter(|(_, gaps)| !gaps.is_empty())
+    {
+        // It must not count as complete.
+        partitions
+            .retain(|one| (&*one.partition.topic, one.partition.partition) != (&*log.topic, log.partition));
+    }
+    let mut verdict = Verdict::of(&manifest, &repository.sizes(&manifest)?, &missing);
+    // A restore marks nothing.
+    verdict.state = if is_intact { verdict.state } else { State::Damaged };
+    let newer = repository.newer_than(&manifest)?;
+    Ok(Stores { opened, image, logs, backed: Some(Backed { manifest, partitions, verdict, newer }) })
 }

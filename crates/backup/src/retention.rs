@@ -1,16 +1,19 @@
-//! Finds the restored records that are already beyond their retention.
+//! Holds the restored records that are already beyond their retention.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
+use crate::error::Result;
+use crate::founding::set_for_cluster;
 use crate::repair::{Logs, PartitionKey};
 use klamm_base::types::{NodeId, TimestampMs};
+use klamm_config::dynamic::{RELEASE_RETENTION, RETENTION_HOLD};
 use klamm_config::{BrokerConfig, TopicConfig};
-use klamm_metadata::recover::ShortList;
+use klamm_metadata::recover::{ShortList, broker_config};
 use klamm_metadata::{ConfigResource, Image};
 
-/// Option that postpones retention by a day after each start.
-const POSTPONE_RETENTION: &str = "--override log.initial.task.delay.ms=86400000";
+/// A longer list does not fit into a metadata record, and becomes `*`.
+const LIST_BYTES_MAX: usize = 32_000;
 
 /// First segment of a partition.
 #[derive(Clone, Copy, Debug)]
@@ -30,57 +33,59 @@ impl Oldest {
     }
 }
 
-/// Warns of these partitions, if there are any. Returns what to append to the start command.
-pub(crate) fn warn(output: &mut (dyn Write + Send), expired: &[String]) -> io::Result<String> {
+/// Reports the hold of these partitions, if there are any.
+pub(crate) fn warn(output: &mut (dyn Write + Send), expired: &[String]) -> io::Result<()> {
     if expired.is_empty() {
-        return Ok(String::new());
+        return Ok(());
     }
     writeln!(
         output,
-        "Warning: {} partition(s) have, or in tiered storage may have, records beyond their retention: {}. The node deletes them 30 s after \
-         its start, or a day after it with {POSTPONE_RETENTION}. To keep them, raise retention.ms or retention.bytes with klamm configs \
-         --alter in that time. Then restart without the option.",
+        "Warning: {} partition(s) have, or in tiered storage may have, records beyond their retention: {}. Retention is on \
+         hold for their topics, which therefore grow. After the start, raise retention.ms or retention.bytes where you \
+         need the old records. Then release the hold with `{RELEASE_RETENTION}`.",
         expired.len(),
         ShortList(expired)
-    )?;
-    Ok(format!(" {POSTPONE_RETENTION}"))
+    )
 }
 
-/// Names the partitions in which a node without a configuration file deletes records at `now_ms`. `remote` returns the first
-/// segment of a log that comes from tiered storage.
-pub(crate) fn expired(
-    image: &Image,
-    node: NodeId,
+/// Holds the topics in which a node with this configuration would delete records at `now_ms`, and names the partitions.
+/// `remote` returns the first segment of a log that begins in tiered storage.
+pub(crate) fn hold_expired(
+    image: &mut Image,
+    (node, config): (NodeId, &BrokerConfig),
     logs: &Logs,
     remote: impl Fn(PartitionKey) -> Option<Oldest>,
     now_ms: TimestampMs,
-) -> Vec<String> {
-    let oldest_ms = |key| {
+) -> Result<Vec<String>> {
+    let local = |key| {
         let state = logs.get(&key)?.tier_state();
         // The age of records in tiered storage is unknown here.
         if state.local_start > state.offsets.log_start {
-            return Some(TimestampMs::MIN);
+            return Some(Oldest { timestamp_ms: TimestampMs::MIN, later_bytes: None });
         }
-        let oldest = state.segments.iter().find(|one| one.bytes > 0 && one.end > state.local_start);
-        oldest.map(|one| one.largest_timestamp)
+        let mut segments = state.segments.iter().filter(|one| one.bytes > 0 && one.end > state.local_start);
+        let timestamp_ms = segments.next()?.largest_timestamp;
+        Some(Oldest { timestamp_ms, later_bytes: Some(segments.map(|one| one.bytes).sum()) })
     };
-    let oldest = |key| {
-        remote(key).or_else(|| oldest_ms(key).map(|timestamp_ms| Oldest { timestamp_ms, later_bytes: None }))
-    };
+    let oldest = |key| remote(key).or_else(|| local(key));
     let none = BTreeMap::new();
     let stored = |resource: ConfigResource| image.config(&resource).map_or(&none, |values| &**values);
-    let (broker, _) = BrokerConfig::default()
-        .with_stored(stored(ConfigResource::cluster()), stored(ConfigResource::broker(node)));
-    let mut names = Vec::new();
+    let broker = broker_config(image, config, node);
+    let (mut names, mut held) = (Vec::new(), BTreeSet::from_iter(broker.held_topics()));
     for topic in image.topics.iter() {
         let config = TopicConfig::resolve(stored(ConfigResource::topic(&*topic.name)), &broker);
         for (number, _) in topic.partitions() {
             if oldest((topic.id, number)).is_some_and(|first| first.is_expired(&config, now_ms)) {
                 names.push(format!("{}-{number}", topic.name));
+                held.insert(&topic.name);
             }
         }
     }
-    names
+    let list = klamm_command::join(held, ",");
+    if !names.is_empty() {
+        set_for_cluster(image, RETENTION_HOLD, Some(if list.len() > LIST_BYTES_MAX { "*" } else { &list }))?;
+    }
+    Ok(names)
 }
 
 #[cfg(test)]

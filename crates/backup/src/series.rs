@@ -11,8 +11,10 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::error::{BackupError, Result, at, failed};
+use crate::lineage::{self, Writer};
 use crate::manifest::{self, CORRUPT, Entry, FILES, FORMAT, Manifest};
 use crate::repository::{MANIFESTS, NEWEST, Repository, UNFINISHED, manifest_name};
+use crate::verdict::State;
 use crate::{layout, parallel, target};
 use klamm_base::process::private;
 use klamm_base::types::NodeId;
@@ -27,9 +29,10 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 struct Known(HashMap<(String, String), Entry>);
 
 impl Known {
+    /// The first entry of a file stays.
     fn add(&mut self, entry: Entry) {
         if let Some(origin) = entry.origin.clone() {
-            self.0.insert((origin, entry.path.clone()), entry);
+            self.0.entry((origin, entry.path.clone())).or_insert(entry);
         }
     }
 
@@ -41,17 +44,19 @@ impl Known {
 /// What a repository has before a run.
 #[derive(Default)]
 pub(crate) struct Contents {
-    /// Of the newest backup: its nodes, its identities and its files.
+    /// Of the newest backup: its nodes, its identities, its id and its cluster.
     pub nodes: BTreeSet<NodeId>,
     identities: BTreeSet<String>,
+    newest: Option<(String, Writer)>,
     published: Known,
     /// Files of interrupted runs.
     uploaded: Known,
 }
 
 impl Contents {
-    /// Refuses a location with other data. Changes nothing.
-    pub fn read(repository: &Repository) -> Result<Self> {
+    /// Refuses a location with other data. Changes nothing. Finds the files of the `wanted` nodes in their newest
+    /// backups: a file that only an older one has is no longer on the node.
+    pub fn read(repository: &Repository, mut wanted: BTreeSet<NodeId>) -> Result<Self> {
         let ids = repository.ids()?;
         if ids.is_empty() && repository.only_manifest()?.is_some_and(|manifest| manifest.format < FORMAT) {
             return failed(format!(
@@ -62,27 +67,38 @@ impl Contents {
         leftovers(repository)?;
         let (mut contents, sizes) = (Self::default(), repository.list(FILES)?);
         let exists = |entry: &Entry| manifest::is_object(&entry.object) && entry.seems_intact(&sizes);
-        if let Some(id) = ids.last() {
-            let Manifest { nodes, identities, .. } = kept_manifest(repository, id)?;
-            contents.identities = identities;
-            contents.nodes = nodes.iter().map(|node| node.id).collect();
-            nodes
-                .into_iter()
-                .flat_map(|node| node.files)
-                .filter(exists)
-                .for_each(|one| contents.published.add(one));
+        for id in ids.iter().rev() {
+            let Manifest { nodes, identities, mut writer, .. } = match kept_manifest(repository, id) {
+                Err(BackupError::Failed(_)) if contents.newest.is_some() => continue,
+                other => other?,
+            };
+            if contents.newest.is_none() {
+                writer.rival.take_if(|rival| !ids.contains(rival));
+                (contents.identities, contents.newest) = (identities, Some((id.clone(), writer)));
+                contents.nodes = nodes.iter().map(|node| node.id).collect();
+            }
+            let files = nodes.into_iter().filter(|node| wanted.remove(&node.id)).flat_map(|node| node.files);
+            files.filter(exists).for_each(|one| contents.published.add(one));
+            if wanted.is_empty() {
+                break;
+            }
         }
         // An earlier release left it empty.
         let progress =
             repository.get(UNFINISHED)?.and_then(|text| serde_json::from_slice::<Vec<Entry>>(&text).ok());
-        progress.into_iter().flatten().filter(exists).for_each(|one| contents.uploaded.add(one));
+        progress.into_iter().flatten().rev().filter(exists).for_each(|one| contents.uploaded.add(one));
         Ok(contents)
     }
 
     /// Refuses another cluster. Its backups would pass for the newest, and pruning would delete the real ones.
-    pub fn check_cluster(&self, repository: &Repository, identities: &BTreeSet<String>) -> Result<()> {
-        if self.identities.is_empty() || identities.is_empty() || !self.identities.is_disjoint(identities) {
-            return Ok(());
+    pub fn admit(&self, repository: &Repository, new: &Manifest, takeover: Option<&str>) -> Result<Writer> {
+        if self.identities.is_empty()
+            || new.identities.is_empty()
+            || !self.identities.is_disjoint(&new.identities)
+        {
+            let newest = self.newest.as_ref().map(|(id, writer)| (id.as_str(), writer));
+            return lineage::admit(&new.writer.lineage, newest, takeover)
+                .or_else(|refusal| failed(format!("{}: {refusal}", repository.shown)));
         }
         failed(format!(
             "{} has the backups of another cluster: this one shares no topic and no disk with it. If this cluster has \
@@ -91,14 +107,10 @@ impl Contents {
         ))
     }
 
-    /// True if the newest backup has a file.
-    pub fn is_published(&self, origin: Option<&String>, path: &str, bytes: u64) -> bool {
-        self.published.get(origin, path, bytes).is_some()
-    }
-
     /// Returns the copy of a file, if the repository has one.
     pub fn copy_of(&self, origin: Option<&String>, path: &str, bytes: u64) -> Option<&Entry> {
-        self.published.get(origin, path, bytes).or_else(|| self.uploaded.get(origin, path, bytes))
+        let copies = [&self.uploaded, &self.published].map(|known| known.get(origin, path, bytes));
+        copies.into_iter().flatten().max_by_key(|copy| copy.is_checked)
     }
 }
 
@@ -136,7 +148,7 @@ pub(crate) struct Run<'a> {
 
 impl<'a> Run<'a> {
     /// Takes the repository over from any other run. `second` is the time of the checkpoints.
-    pub fn begin(repository: &'a Repository, second: i64) -> Result<Self> {
+    pub fn begin(repository: &'a Repository, second: i64, nodes: BTreeSet<NodeId>) -> Result<Self> {
         leftovers(repository)?.iter().try_for_each(|path| layout::remove(path).map_err(at(path)))?;
         if let Some(directory) = &repository.directory {
             // The object store's files have the usual mode.
@@ -152,7 +164,7 @@ impl<'a> Run<'a> {
         let id = manifest::id_at(used.map(|used| used + 1).fold(second, i64::max));
         let name = format!("{id}-{:08x}", rand::random::<u32>());
         repository.put(WRITER, name.clone().into())?;
-        let contents = Contents::read(repository)?;
+        let contents = Contents::read(repository, nodes)?;
         // This run will replace the intact copy.
         if let Some(newest) = repository.ids()?.pop().filter(|newest| repository.has_invalid_manifest(newest))
         {
@@ -179,18 +191,18 @@ impl<'a> Run<'a> {
         ))
     }
 
-    /// Notes an uploaded file.
-    pub fn add(&self, entry: &Entry) -> Result<()> {
+    /// Notes an uploaded or checked file, and returns it.
+    pub fn add(&self, entry: Entry) -> Result<Entry> {
         let mut progress = self.progress.lock();
         progress.0.push(entry.clone());
         // A longer list is saved less often, so that the cost stays linear.
         let interval = PROGRESS_INTERVAL.max(Duration::from_millis(progress.0.len() as u64));
         if progress.1.elapsed() < interval {
-            return Ok(());
+            return Ok(entry);
         }
         progress.1 = Instant::now();
         drop(progress);
-        self.save_progress()
+        self.save_progress().map(|()| entry)
     }
 
     pub fn save_progress(&self) -> Result<()> {
@@ -213,24 +225,37 @@ impl<'a> Run<'a> {
         self.repository.put(NEWEST, text)
     }
 
-    /// Deletes all but the newest `keep` backups and the newest complete one, and then all files without a backup. Returns
-    /// the number of deleted backups.
-    pub fn prune(&self, keep: Option<usize>) -> Result<usize> {
-        let repository = self.repository;
+    /// Deletes all but the newest `keep` backups and the newest complete one, and then all files without a backup. Damaged
+    /// backups displace only each other, and those of a rival stay. Returns the number of deleted backups.
+    pub fn prune(&self, keep: Option<usize>, writer: &Writer) -> Result<usize> {
+        let (repository, keep) = (self.repository, keep.unwrap_or(usize::MAX));
         let files = repository.runtime.block_on(repository.bucket()?.list_written(FILES))?;
-        let (mut used, mut expired, mut has_complete) = (HashSet::<String>::new(), Vec::new(), false);
-        for (rank, id) in repository.ids()?.into_iter().rev().enumerate() {
-            let is_recent = keep.is_none_or(|keep| rank < keep);
-            let manifest =
-                (is_recent || !has_complete).then(|| kept_manifest(repository, &id)).transpose()?;
-            match manifest.filter(|manifest| is_recent || !manifest.is_incomplete) {
-                Some(manifest) => {
-                    has_complete |= !manifest.is_incomplete;
-                    used.extend(
-                        manifest.nodes.into_iter().flat_map(|node| node.files).map(|file| file.object),
-                    );
+        let sizes = repository.list(FILES)?;
+        let (mut used, mut expired) = (HashSet::<String>::new(), Vec::new());
+        let (mut intact, mut damaged, mut has_complete) = (0, 0, false);
+        for id in repository.ids()?.into_iter().rev() {
+            if intact >= keep && has_complete && writer.rival.is_none() {
+                expired.push(id);
+                continue;
+            }
+            let manifest = kept_manifest(repository, &id)?;
+            let is_kept = match State::of(&manifest, &sizes) {
+                _ if writer.rival.is_some() && !writer.lineage.includes(&id, &manifest.writer.lineage) => {
+                    true
                 }
-                None => expired.push(id),
+                State::Damaged => {
+                    damaged += 1;
+                    intact < keep && damaged <= keep
+                }
+                state @ (State::Complete | State::Incomplete) => {
+                    intact += 1;
+                    state == State::Complete && !std::mem::replace(&mut has_complete, true) || intact <= keep
+                }
+            };
+            if is_kept {
+                used.extend(manifest.nodes.into_iter().flat_map(|node| node.files).map(|file| file.object));
+            } else {
+                expired.push(id);
             }
         }
         self.check_owner()?;

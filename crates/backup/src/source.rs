@@ -1,19 +1,22 @@
 //! Opens and verifies the checkpoints in a backup.
 
+use std::collections::HashSet;
 use std::fs;
 use std::io::Write as _;
 use std::path::Path;
 
-use crate::coverage::Census;
+use crate::coverage::{Census, has_holes};
 use crate::error::{BackupError, Result, at, damaged};
-use crate::manifest::{Checksum, Entry, Manifest, Node, node_directory};
+use crate::manifest::{Checksum, Entry, Manifest, Node, inner_check, node_directory};
 use crate::pace::{Pace, Stage};
 use crate::repository::Repository;
 use crate::{layout, parallel, room};
+use klamm_base::error::StorageError;
 use klamm_base::process::private;
 use klamm_base::process::temporary::Temporary;
 use klamm_config::cluster::Controllers;
 use klamm_metadata::recover::Recovery;
+use klamm_storage::FileCheck;
 
 /// Chunks in one request to the object store.
 const RANGE_CHUNKS: u64 = 4;
@@ -40,15 +43,30 @@ pub(crate) fn scratch<'a>(
     room::scratch(&std::env::temp_dir(), sizes.fold(0, u64::saturating_add))
 }
 
-/// Makes `to` a data directory with a node's checkpoint. Returns the files that do not match their checksums.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Condition {
+    Intact,
+    /// It is as it was uploaded, but a checksum inside it does not match.
+    Suspect,
+    /// It has changed since its upload.
+    Corrupt,
+}
+
+/// The files of a node that are not intact.
+pub(crate) struct Flawed<'a> {
+    pub suspect: Vec<&'a Entry>,
+    pub corrupt: Vec<&'a Entry>,
+}
+
+/// Makes `to` a data directory with a node's checkpoint.
 pub(crate) fn fetch<'a>(
     repository: &Repository,
     node: &'a Node,
     (to, placement): (&Path, Placement),
     stage: &Stage<'_>,
-) -> Result<Vec<&'a Entry>> {
+) -> Result<Flawed<'a>> {
     layout::create(to).map_err(at(to))?;
-    let are_intact = parallel::map(node.files.iter().collect(), parallel::TRANSFERS, |entry| {
+    let conditions = parallel::map(node.files.iter().collect(), parallel::TRANSFERS, |entry| {
         let to = to.join(&entry.path);
         let is_linked = placement == Placement::Temporary && layout::is_immutable(&entry.path);
         if let Some(directory) = repository.directory.as_ref().filter(|_| is_linked) {
@@ -58,19 +76,22 @@ pub(crate) fn fetch<'a>(
             return read(repository, entry, stage, |_| Ok(()));
         }
         let mut file = private::create_file(&to).map_err(at(&to))?;
-        let is_intact = read(repository, entry, stage, |chunk| file.write_all(chunk).map_err(at(&to)))?;
+        let condition = read(repository, entry, stage, |chunk| file.write_all(chunk).map_err(at(&to)))?;
         if placement == Placement::Lasting {
             file.sync_all().map_err(at(&to))?;
         }
-        Ok(is_intact)
+        Ok(condition)
     })?;
     layout::sync(to).map_err(at(to))?;
-    Ok(node
-        .files
-        .iter()
-        .zip(are_intact)
-        .filter_map(|(file, is_intact)| (!is_intact).then_some(file))
-        .collect())
+    let those = |wanted| {
+        node.files
+            .iter()
+            .zip(&conditions)
+            .filter(|(_, found)| **found == wanted)
+            .map(|(file, _)| file)
+            .collect()
+    };
+    Ok(Flawed { suspect: those(Condition::Suspect), corrupt: those(Condition::Corrupt) })
 }
 
 /// Fails if there is a corrupt file. `advice` is for the backups of a cluster that still runs.
@@ -98,64 +119,96 @@ pub(crate) fn open(repository: &Repository, cluster_id: &str, node: &Node, to: &
     Ok(recovery)
 }
 
-/// Returns true if the file matches its checksum.
-fn read(
+pub(crate) fn read(
     repository: &Repository,
     entry: &Entry,
     stage: &Stage<'_>,
     mut visit: impl FnMut(&[u8]) -> Result<()>,
-) -> Result<bool> {
+) -> Result<Condition> {
+    let mut check = inner_check(&entry.path).filter(|_| !entry.is_checked);
     let (mut checksum, mut position) = (Checksum::new(), 0);
     while position < entry.bytes {
         let end = entry.bytes.min(position + stage.chunk_bytes() * RANGE_CHUNKS);
         let chunk =
             repository.runtime.block_on(repository.bucket()?.get_range(&entry.object, position..end))?;
         checksum.add(&chunk);
+        check.iter_mut().for_each(|check| check.add(&chunk));
         visit(&chunk)?;
         stage.advance(end - position)?;
         position = end;
     }
-    Ok(checksum.text().eq_ignore_ascii_case(&entry.sha256))
+    if !checksum.text().eq_ignore_ascii_case(&entry.sha256) {
+        return Ok(Condition::Corrupt);
+    }
+    Ok(if check.is_none_or(FileCheck::passes) { Condition::Intact } else { Condition::Suspect })
+}
+
+/// Reads every value of an opened checkpoint. Returns false if records are damaged, which their logs then know. Fails if
+/// only something else is.
+pub(crate) fn scrub(node: &Node, opened: &Recovery, pace: Pace<'_>) -> Result<bool> {
+    let (stage, logs) = (pace.stage("verified", node.bytes()), opened.logs());
+    match logs.store().verify(|bytes| stage.advance(bytes as u64)) {
+        Err(error @ BackupError::Storage(StorageError::Damaged(_))) => {
+            for log in logs.all() {
+                log.verify(0, |_| pace.check().is_ok())?;
+            }
+            pace.check()?;
+            if logs.flawed().iter().any(|log| has_holes(log)) { Ok(false) } else { Err(error) }
+        }
+        other => other.map(|()| true),
+    }
 }
 
 /// Opens each checkpoint as a restore does, and reads every value. RocksDB's checksums are as old as the data, so they also
-/// reveal corruption on the node's disk.
+/// reveal corruption on the node's disk. Updates the manifest in memory with what it finds.
 pub(crate) fn verify_and_mark_corrupt(
     repository: &Repository,
-    manifest: &Manifest,
+    manifest: &mut Manifest,
     pace: Pace<'_>,
-) -> Result<Vec<Census>> {
+) -> Result<()> {
     repository.check_files(manifest)?;
-    let of_node = |node: &Node| {
-        let scratch = scratch(repository, [node].into_iter())?;
-        let to = scratch.path().join(node_directory(node.id));
-        let corrupt =
-            fetch(repository, node, (&to, Placement::Temporary), &pace.stage("read back", node.bytes()))?;
-        // Read-only credentials suffice for a verification.
-        let advice = match repository.mark_corrupt(&node.files, &corrupt) {
-            Ok(()) => "Run klamm backup now: it does not reuse corrupt files".to_owned(),
-            Err(error) => {
-                format!("Delete it, or later backups reuse it, as it could not be marked ({error})")
-            }
-        };
-        refuse_corrupt(repository, &corrupt, &advice)?;
-        let opened = open(repository, &manifest.cluster_id, node, &to)?;
-        let stage = pace.stage("verified", node.bytes());
-        opened.logs().store().verify(|bytes| stage.advance(bytes as u64))?;
-        Ok(Census::of_checkpoint(node, &opened)?)
-    };
-    let explained = |node: &Node| match of_node(node) {
-        Err(BackupError::Storage(error)) => Err(BackupError::Failed(format!(
-            "the copy of node {} fails verification: {error}\nCheck that node's disk, and back up to a new location",
-            node.id
-        ))),
-        other => other,
-    };
     // The corrupt files of later nodes must be marked too.
     let mut results = Vec::new();
-    for node in &manifest.nodes {
+    for node in &mut manifest.nodes {
         pace.check()?;
-        results.push(explained(node));
+        results.push(verify_node(repository, &manifest.cluster_id, node, pace));
     }
-    results.into_iter().collect()
+    manifest.describe(&results.into_iter().collect::<Result<Vec<_>>>()?);
+    Ok(())
+}
+
+fn verify_node(repository: &Repository, cluster_id: &str, node: &mut Node, pace: Pace<'_>) -> Result<Census> {
+    let scratch = scratch(repository, [&*node].into_iter())?;
+    let to = scratch.path().join(node_directory(node.id));
+    let Flawed { mut suspect, corrupt } =
+        fetch(repository, node, (&to, Placement::Temporary), &pace.stage("read back", node.bytes()))?;
+    // Read-only credentials suffice for a verification.
+    let mark = |files: &[&Entry]| match repository.mark_corrupt(&node.files, files) {
+        Ok(()) => "Run klamm backup now: it does not reuse corrupt files".to_owned(),
+        Err(error) => format!("Delete it, or later backups reuse it, as it could not be marked ({error})"),
+    };
+    if !corrupt.is_empty() {
+        refuse_corrupt(repository, &corrupt, &mark(&[&corrupt[..], &suspect].concat()))?;
+    }
+    let examined = open(repository, cluster_id, node, &to)
+        .and_then(|opened| Ok((scrub(node, &opened, pace)?, Census::of_checkpoint(node, &opened)?)));
+    match &examined {
+        Ok((true, _)) => suspect.clear(),
+        Err(BackupError::Interrupted | BackupError::Storage(StorageError::Write(_))) => {
+            return examined.map(|(_, census)| census);
+        }
+        // No file stands out, so none is trusted.
+        Ok((false, _)) | Err(_) if suspect.is_empty() => suspect.extend(&node.files),
+        Ok((false, _)) | Err(_) => {}
+    }
+    let advice = mark(&suspect);
+    let (_, census) = examined.map_err(|error| {
+        BackupError::Failed(format!(
+            "the copy of node {} fails verification: {error}\nCheck that node's disk. {advice}",
+            node.id
+        ))
+    })?;
+    let marked: HashSet<_> = suspect.iter().map(|file| file.path.clone()).collect();
+    node.files.iter_mut().for_each(|file| file.is_checked = !marked.contains(&file.path));
+    Ok(census)
 }

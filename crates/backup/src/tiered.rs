@@ -7,10 +7,11 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 
 use crate::error::Result;
+use crate::offloaded::Offloaded;
 use crate::pace::Pace;
-use crate::repair::PartitionKey;
+use crate::repair::{Logs, PartitionKey};
 use crate::retention::Oldest;
-use klamm_base::types::{LeaderEpoch, Offset, TopicIdPartition, kafka_id};
+use klamm_base::types::{LeaderEpoch, Offset, TimestampMs, TopicIdPartition, kafka_id};
 use klamm_log::RemoteStart;
 use klamm_metadata::Image;
 use klamm_remote::bucket::{Bucket, Found};
@@ -20,7 +21,7 @@ use klamm_remote::snapshot::State;
 use klamm_remote::{RemoteError, plan, view};
 
 /// Restored log of a tiered partition.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Tiered {
     pub topic: Arc<str>,
     pub start: RemoteStart,
@@ -31,15 +32,20 @@ pub(crate) struct Tiered {
     pub oldest: Option<Oldest>,
     /// False if the last segment may be another cluster's.
     pub is_confirmed: bool,
+    /// Of the backup's log: the offsets that are neither in it nor in the bucket, and its first remote segment.
+    pub lacking: Vec<Range<Offset>>,
+    pub oldest_of_backup: Option<Oldest>,
 }
 
 /// Logs of the tiered partitions, and the topics of the segments that are left over.
 type TieredLogs = (BTreeMap<PartitionKey, Tiered>, BTreeSet<Arc<str>>);
 
+/// With the logs of a backup and its time, segments that were deleted since then return as far as they are preserved.
 pub(crate) fn find_logs(
     bucket: &Bucket,
     image: &Image,
     state: &State,
+    (backup, backup_ms): (&Logs, TimestampMs),
     runtime: &Handle,
     pace: Pace<'_>,
 ) -> Result<TieredLogs> {
@@ -61,17 +67,40 @@ pub(crate) fn find_logs(
             pace.check()?;
             let id = kafka_id(topic.id);
             let known = state.ranges.get(&id).and_then(|ranges| ranges.get(&number));
-            let (log_start, high_watermark) = known.copied().unwrap_or_default();
+            let (mut log_start, high_watermark) = known.copied().unwrap_or_default();
             let epochs = state.epochs.get(&id).and_then(|epochs| epochs.get(&number));
-            let history = History {
+            let mut history = History {
                 epochs: epochs.map_or(&[], Vec::as_slice),
                 leader_epoch: partition.leader_epoch,
                 high_watermark,
                 taken_ms: state.taken_ms,
             };
             let found = segments.remove(&(topic.id, number)).unwrap_or_default();
-            let finding = find_log(bucket, &topic.name, found, log_start, history);
-            logs.insert((topic.id, number), runtime.block_on(finding).map_err(with_remedy)?);
+            let log = backup.get(&(topic.id, number));
+            let (own, rewound) = (log.map(|log| log.tier_state()), &mut Vec::new());
+            match &own {
+                // The topic was deleted after the backup, or created after the snapshot.
+                Some(own) if known.is_none() => {
+                    (log_start, history.high_watermark) = (own.offsets.log_start, own.offsets.high_watermark);
+                    (history.epochs, history.taken_ms) = (&own.epochs, backup_ms);
+                }
+                Some(own) => {
+                    let intact = self::segments(&found, Found::is_intact);
+                    (log_start, *rewound) =
+                        lineage::rewind(&intact, (log_start, history.epochs), own.offsets.log_start);
+                    history.epochs = rewound;
+                }
+                None => {}
+            }
+            let of_backup = log.and_then(|log| Offloaded::of(log)).map(|log| {
+                let segments = log.segments(&found);
+                let start = segments.iter().map(|one| one.start).min().unwrap_or(0).max(log.offsets.start);
+                (log.missing(&found), oldest(segments, start..log.offsets.end))
+            });
+            let (lacking, oldest_of_backup) = of_backup.unwrap_or_default();
+            let finding = find_log(bucket, &topic.name, found, log_start, history, own.is_some());
+            let tiered = runtime.block_on(finding).map_err(with_remedy)?;
+            logs.insert((topic.id, number), Tiered { lacking, oldest_of_backup, ..tiered });
         }
     }
     Ok((logs, segments.into_values().flatten().map(|found| found.segment.topic).collect()))
@@ -94,6 +123,7 @@ async fn find_log(
     mut found: Vec<Found>,
     known_start: Offset,
     history: History<'_>,
+    has_backup: bool,
 ) -> std::result::Result<Tiered, RemoteError> {
     let continued = continuation(bucket, &found, history).await?;
     let admits = |one: &Segment| history.admits(one) || one.matches(&continued, Offset::MAX);
@@ -106,6 +136,9 @@ async fn find_log(
         let checkpoint = files.epochs().map_err(invalid)?;
         deleted_end = checkpoint.first().map_or(0, |(_, log_start)| *log_start);
         epochs = history.epochs_until(newest, &checkpoint);
+        if let Some((_, start)) = epochs.first().filter(|_| has_backup) {
+            epochs = lineage::rewind(&segments(&found, Found::is_intact), (*start, &epochs), known_start).1;
+        }
         producers = files.producers().map_err(invalid)?;
     }
     let is_superseded = history.is_superseded(&epochs, known_start);
@@ -134,6 +167,7 @@ async fn find_log(
         is_confirmed: newest.is_none_or(|newest| history.confirms(newest)),
         missing,
         start,
+        ..Tiered::default()
     })
 }
 

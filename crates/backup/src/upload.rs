@@ -1,78 +1,105 @@
 //! Copies the files of a node's checkpoint that the repository lacks.
 
+use std::time::Duration;
+
 use crate::capture::Held;
+use crate::checkpoints::IDLE_MS;
 use crate::error::{BackupError, Result, failed};
-use crate::manifest::{Checksum, Entry};
+use crate::manifest::{Checksum, Entry, inner_check};
 use crate::pace::Stage;
 use crate::parallel;
 use crate::series::{Contents, Run};
+use crate::source::{self, Condition};
 use crate::wire::Request;
 use klamm_remote::bucket::Upload;
+use klamm_storage::FileCheck;
 
 /// Chunks that a node verifies for one request.
 const VERIFIED_CHUNKS: u64 = 16;
+const RENEWAL_INTERVAL: Duration = Duration::from_millis(IDLE_MS.unsigned_abs() / 4);
 
 /// What has to be done for a node.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Work {
     pub uploaded_bytes: u64,
-    /// Bytes that the node reads to find corruption on its disk. It does so if most of them are new to the repository, as
-    /// they may be old. Later backups copy files soon after they are written, and never again.
+    /// Size of the copies that are read back, as an earlier release has not checked them.
     pub verified_bytes: u64,
 }
 
 impl Work {
-    pub fn of(held: &Held<'_>, contents: &Contents) -> Self {
-        let listing = &held.listing;
-        let size_without = |is_known: &dyn Fn(Option<&String>, &str, u64) -> bool| {
-            let files = listing.files.iter();
-            let new = files.filter(|(path, bytes)| !is_known(listing.origins.get(path), path, *bytes));
-            new.fold(0, |sum, (_, bytes)| bytes.saturating_add(sum))
-        };
-        let unpublished = size_without(&|origin, path, bytes| contents.is_published(origin, path, bytes));
-        let verifies = listing.census.is_some() && unpublished >= listing.bytes() / 2;
-        Self {
-            uploaded_bytes: size_without(&|origin, path, bytes| {
-                contents.copy_of(origin, path, bytes).is_some()
-            }),
-            verified_bytes: if verifies { listing.bytes() } else { 0 },
+    pub fn of(Held { listing, .. }: &Held<'_>, contents: &Contents) -> Self {
+        let mut work = Self::default();
+        for (path, bytes) in &listing.files {
+            let sum = match contents.copy_of(listing.origins.get(path), path, *bytes) {
+                Some(copy) if copy.is_checked => continue,
+                Some(_) => &mut work.verified_bytes,
+                None => &mut work.uploaded_bytes,
+            };
+            *sum = sum.saturating_add(*bytes);
         }
+        work
     }
+}
+
+/// Keeps checkpoints from becoming idle during some work, in which one request to the object store may take minutes.
+pub(crate) fn with_renewals<T>(held: &[Held<'_>], work: impl FnOnce() -> T) -> T {
+    let renew = || {
+        for Held { node, listing, ask } in held {
+            // The next real request reports a failure.
+            drop(ask(
+                *node,
+                Request::Read { checkpoint: listing.checkpoint, file: 0, position: 0, bytes: 0 },
+            ));
+        }
+    };
+    parallel::with_timer(RENEWAL_INTERVAL, renew, work)
 }
 
 /// Returns the entries of all files of the checkpoint.
 pub(crate) fn copy(held: &Held<'_>, run: &Run<'_>, stage: &Stage<'_>) -> Result<Vec<Entry>> {
-    let listing = &held.listing;
-    let entries =
-        parallel::map(listing.files.iter().enumerate().collect(), parallel::TRANSFERS, |(index, file)| {
-            let ((path, bytes), runtime) = (file, &run.repository.runtime);
+    let (listing, repository) = (&held.listing, run.repository);
+    parallel::map(
+        listing.files.iter().enumerate().collect(),
+        parallel::TRANSFERS,
+        |(index, (path, bytes))| {
             let origin = listing.origins.get(path);
-            if let Some(entry) = run.contents.copy_of(origin, path, *bytes) {
-                return Ok(entry.clone());
+            match run.contents.copy_of(origin, path, *bytes) {
+                Some(entry) if entry.is_checked => return Ok(entry.clone()),
+                Some(entry) => match source::read(repository, entry, stage, |_| Ok(()))? {
+                    Condition::Corrupt => repository.mark_corrupt(std::slice::from_ref(entry), &[entry])?,
+                    Condition::Suspect => return Ok(entry.clone()),
+                    Condition::Intact => return run.add(Entry { is_checked: true, ..entry.clone() }),
+                },
+                None => {}
             }
             let object = run.object_name(held.node, path);
-            let mut upload = Upload::named(run.repository.bucket()?, object.clone());
+            let mut upload = Upload::named(repository.bucket()?, object.clone());
             let sent = send(held, index, &mut upload, run, stage);
-            runtime.block_on(upload.abort());
-            let entry =
-                Entry { path: path.clone(), bytes: *bytes, sha256: sent?, object, origin: origin.cloned() };
-            run.add(&entry).map(|()| entry)
-        })?;
-    verify(held, Work::of(held, &run.contents).verified_bytes, stage)?;
-    Ok(entries)
+            repository.runtime.block_on(upload.abort());
+            let (sha256, is_checked) = sent?;
+            run.add(Entry {
+                path: path.clone(),
+                bytes: *bytes,
+                sha256,
+                object,
+                origin: origin.cloned(),
+                is_checked,
+            })
+        },
+    )
 }
 
-/// Returns the checksum of the file.
+/// Returns the checksum of the file, and whether those inside it match.
 fn send(
     held: &Held<'_>,
     file: usize,
     upload: &mut Upload<'_>,
     run: &Run<'_>,
     stage: &Stage<'_>,
-) -> Result<String> {
+) -> Result<(String, bool)> {
     let Held { node, listing, ask } = held;
     let ((name, size), runtime) = (&listing.files[file], &run.repository.runtime);
-    let (mut checksum, mut position) = (Checksum::new(), 0);
+    let (mut checksum, mut check, mut position) = (Checksum::new(), inner_check(name), 0);
     while position < *size {
         let bytes = stage.chunk_bytes().min(size - position);
         let chunk = ask(*node, Request::Read { checkpoint: listing.checkpoint, file, position, bytes })?;
@@ -80,26 +107,27 @@ fn send(
             return failed(format!("node {node} sent {} bytes of {name} instead of {bytes}", chunk.len()));
         }
         checksum.add(&chunk);
+        check.iter_mut().for_each(|check| check.add(&chunk));
         runtime.block_on(upload.write(chunk))?;
         position += bytes;
         stage.advance(bytes)?;
     }
     runtime.block_on(upload.finish())?;
-    Ok(checksum.text())
+    Ok((checksum.text(), check.is_none_or(FileCheck::passes)))
 }
 
-/// Has the node read its values. RocksDB's checksums are as old as the data.
-fn verify(held: &Held<'_>, size: u64, stage: &Stage<'_>) -> Result<()> {
+/// Has the node read its values. It then knows of their damage, and repairs it if it can.
+pub(crate) fn verify(held: &Held<'_>, stage: &Stage<'_>) -> Result<()> {
     let Held { node, listing, ask } = held;
     // The store may grow faster than a throttle lets it be read.
-    let mut left = size.saturating_mul(2);
+    let mut left = listing.bytes().saturating_mul(2);
     while left > 0 {
         let request =
             Request::Verify { checkpoint: listing.checkpoint, bytes: stage.chunk_bytes() * VERIFIED_CHUNKS };
         let bytes: u64 = request.send(*node, *ask).map_err(|error| {
             BackupError::Failed(format!(
-                "the copy of node {node} fails verification: {error}\nCheck that node's disk, or back up other nodes \
-                 with --node if they have all its partitions"
+                "the copy of node {node} fails verification: {error}\nCheck that node's disk, and run the backup \
+                 again: it copies other nodes if they have all partitions. Otherwise accept the loss with --allow-incomplete"
             ))
         })?;
         left = if bytes == 0 { 0 } else { left.saturating_sub(bytes) };

@@ -9,7 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::coverage::Census;
 use crate::error::{Result, failed};
+use crate::lineage::Lineage;
 use klamm_base::types::{NodeId, Offset};
+use klamm_config::dynamic::{FIRST_BACKUP_ATTEMPT, LAST_BACKUP};
+use klamm_metadata::Image;
 
 /// Tag of the field in the request and in the response. Apache Kafka numbers its tags from 0.
 pub const TAG: u16 = klamm_protocol::tags::BACKUP;
@@ -24,6 +27,8 @@ pub(crate) type Ask<'a> = &'a (dyn Fn(NodeId, Request) -> Result<Bytes> + Sync);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum Request {
+    /// Reports that a run begins. The response is empty.
+    Attempt,
     /// Flushes, so that a checkpoint has a short WAL, which no other backup can share. The response is true.
     Flush,
     /// Withholds the acknowledgements of writes. The response is true if the in-sync replicas have all earlier ones.
@@ -55,14 +60,17 @@ impl Request {
     }
 }
 
-/// Returns the age of a backup in milliseconds, if the request reports that it is complete.
-pub fn completed_age_ms(field: &[u8]) -> Option<i64> {
-    let Request::Complete { age_ms } = Request::parse(field)? else { return None };
-    age_ms.try_into().ok()
+/// If the request reports an event whose time has to be recorded, returns its key and its age in milliseconds.
+pub fn reported_event(field: &[u8], image: &Image) -> Option<(&'static str, i64)> {
+    let request = Request::parse(field)?;
+    if let Request::Complete { age_ms } = request {
+        return Some((LAST_BACKUP, age_ms.try_into().ok()?));
+    }
+    (request == Request::Attempt && !image.has_backups()).then_some((FIRST_BACKUP_ATTEMPT, 0))
 }
 
 /// Contents of a checkpoint.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Listing {
     pub checkpoint: u64,
     pub cluster_id: String,
@@ -82,6 +90,14 @@ pub(crate) struct Listing {
     /// `None` from an earlier release.
     #[serde(default)]
     pub census: Option<Census>,
+    #[serde(default)]
+    pub lineage: Lineage,
+    /// The node's `--remote`, with an absolute path for a directory.
+    #[serde(default)]
+    pub remote: Option<String>,
+    /// True if RocksDB could not make hard links, and has copied the files.
+    #[serde(default)]
+    pub is_copied: bool,
 }
 
 impl Listing {

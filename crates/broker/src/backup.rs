@@ -9,7 +9,7 @@ use klamm_backup::{Checkpoints, wire};
 use klamm_base::clock::Clock;
 use klamm_base::error::ApiError;
 use klamm_log::LogManager;
-use klamm_metadata::Metadata;
+use klamm_metadata::{Image, Metadata};
 use klamm_server::node::backup::BackupService;
 
 struct Backups(Arc<Checkpoints>);
@@ -20,8 +20,8 @@ pub(super) fn start(logs: Arc<LogManager>, clock: Clock) -> Box<dyn BackupServic
 }
 
 impl BackupService for Backups {
-    fn completed_age_ms(&self, request: &[u8]) -> Option<i64> {
-        wire::completed_age_ms(request)
+    fn reported_event(&self, request: &[u8], image: &Image) -> Option<(&'static str, i64)> {
+        wire::reported_event(request, image)
     }
 
     fn serve<'a>(

@@ -257,7 +257,8 @@ config_keys! {
     "klamm.http.trust.loopback": bool = "true", ReadOnly, Any, "Lets clients on the node's machine use the HTTP port without a login. Set it to false in production, and behind any proxy or tunnel.";
     "klamm.remote.url": Option<String> = null, ReadOnly, Any, "Location of tiered storage, as `--remote` sets it: s3://BUCKET/PREFIX, az://CONTAINER/PREFIX, gs://BUCKET/PREFIX or a directory.";
     "klamm.remote.instance.credentials": bool = "false", ReadOnly, Any, "Lets tiered storage get credentials from the cloud's instance metadata service.";
-    "klamm.log.preserve.ms": i64 = "259200000", ClusterWide, Between(0, 518_400_000), "Time in milliseconds for which stray logs and copies of truncated records are kept.";
+    "klamm.log.preserve.ms": i64 = "259200000", ClusterWide, Between(0, 518_400_000), "Time in milliseconds for which stray logs and copies of truncated records are kept, and in a cluster with backups also deleted segments in tiered storage.";
+    "klamm.retention.hold.topics": Vec<String> = "", ClusterWide, Any, "Topics from which retention deletes nothing, or `*` for all. `klamm restore` lists those whose restored records would be deleted at once.";
     "klamm.log.scrub.interval.ms": i64 = "86400000", ReadOnly, AtLeast(0), "Pause in milliseconds between two background passes that verify the checksums of all records; 0 disables them.";
     "klamm.remote.snapshot.interval.ms": i64 = "60000", ReadOnly, AtLeast(0), "Interval in milliseconds in which topics, configurations, committed offsets and schemas are saved to tiered storage for `klamm restore --remote`; 0 disables it.";
     "remote.log.storage.system.enable": bool = "false", ReadOnly, Any, "Enables tiered storage; `--remote` implies it.";
@@ -502,6 +503,20 @@ impl BrokerConfig {
         let config = Self::read(&values, Arc::new(layers))?;
         config.check()?;
         Ok(config)
+    }
+
+    /// True if the file, the environment or the command line sets this default for topics, in any unit.
+    #[doc(hidden)]
+    pub fn has_static_default(&self, name: &str) -> bool {
+        let all = crate::topic::TOPIC_KEYS.iter().map(|key| crate::topic::broker_synonyms(key.name));
+        let mut synonyms = all.filter(|synonyms| synonyms.iter().any(|(one, _)| *one == name)).flatten();
+        synonyms.any(|(one, _)| self.layers.statics.contains_key(*one))
+    }
+
+    /// Entries of `klamm.retention.hold.topics`.
+    #[doc(hidden)]
+    pub fn held_topics(&self) -> impl Iterator<Item = &str> {
+        self.text(crate::dynamic::RETENTION_HOLD).into_iter().flat_map(|list| list.split(',')).map(str::trim)
     }
 
     /// Static value of `min.insync.replicas`, if it is set.

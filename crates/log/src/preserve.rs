@@ -4,6 +4,7 @@
 //! the high watermark are not truncated until their copy is durable. The others are copied without an fsync, and only
 //! if possible: they are usually unacknowledged, but a follower's high watermark lags.
 
+use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -28,17 +29,26 @@ const SPARE_BYTES: u64 = 256 << 20;
 pub(crate) struct Preservation {
     /// `klamm.log.preserve.ms`; unlimited until the metadata is loaded.
     pub keep_ms: AtomicI64,
+    /// `klamm.retention.hold.topics`.
+    held_topics: Mutex<HashSet<String>>,
     /// Number of copies with committed records. Locked while folders are named, counted or removed.
     committed: Mutex<usize>,
 }
 
 impl Default for Preservation {
     fn default() -> Self {
-        Self { keep_ms: AtomicI64::new(i64::MAX), committed: Mutex::new(0) }
+        Self { keep_ms: AtomicI64::new(i64::MAX), held_topics: Mutex::default(), committed: Mutex::new(0) }
     }
 }
 
 impl Partition {
+    /// True if retention must delete nothing.
+    #[doc(hidden)]
+    pub fn is_held(&self) -> bool {
+        let held = self.shared.preservation.held_topics.lock();
+        held.contains(&**self.topic()) || held.contains("*")
+    }
+
     /// Copies the records from an offset on, unless that is done. Every truncation does so itself; a caller that
     /// truncates under a lock calls this before. Blocks.
     ///
@@ -173,6 +183,12 @@ impl LogManager {
     /// Sets `klamm.log.preserve.ms`.
     pub fn set_preserve_ms(&self, keep_ms: i64) {
         self.shared().preservation.keep_ms.store(keep_ms, Ordering::Relaxed);
+    }
+
+    /// Sets `klamm.retention.hold.topics`.
+    #[doc(hidden)]
+    pub fn set_held_topics(&self, topics: HashSet<String>) {
+        *self.shared().preservation.held_topics.lock() = topics;
     }
 
     /// Number of copies with committed records. Those that an operator removes count until the next retention check.

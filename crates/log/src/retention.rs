@@ -67,7 +67,7 @@ impl Partition {
         self.catch_up_trimming(&mut self.inner.lock());
         let config = self.log_config();
         // Tiered storage applies the retention of its topics, to both tiers.
-        if !config.deletes || (config.is_tiered && self.shared.remote.get().is_some()) {
+        if !config.deletes || self.is_held() || (config.is_tiered && self.shared.remote.get().is_some()) {
             return;
         }
         let mut inner = self.inner.lock();

@@ -218,7 +218,9 @@ impl Metadata {
         let (shared, first) = Shared::new(&options.config);
         let boot = BootState::open(&options.store).await?;
         let is_replica = |log: &Arc<Partition>| log.topic_id() != CLUSTER_METADATA_TOPIC_ID;
-        if !boot.kept_everything() && options.logs.all().iter().any(is_replica) {
+        if boot.is_restored {
+            klamm_base::info!("first start after a restore");
+        } else if !boot.kept_everything() && options.logs.all().iter().any(is_replica) {
             let effect = "other replicas take over; records that no other replica has may be lost";
             klamm_base::warn!(effect, "unclean shutdown, the latest writes may be missing");
         }

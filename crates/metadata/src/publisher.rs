@@ -14,7 +14,7 @@ use super::recover::ShortList;
 use super::rollback::Opened;
 use klamm_base::error::StorageError;
 use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, NodeId};
-use klamm_config::dynamic::is_state;
+use klamm_config::dynamic::{is_restored, is_state};
 use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_log::{CleanerSettings, FollowerAssignment, LeaderAssignment, LogManager, Ops, Partition};
 use klamm_storage::Durability;
@@ -73,6 +73,7 @@ impl Publisher {
     fn configure_logs(&self, config: &BrokerConfig) {
         self.logs.set_cleaner_settings(CleanerSettings::from(config));
         self.logs.set_producer_id_expiration(config.producer_id_expiration_ms.into());
+        self.logs.set_held_topics(config.held_topics().map(str::to_owned).collect());
         self.logs.set_preserve_ms(config.number("klamm.log.preserve.ms").unwrap_or(i64::MAX));
     }
 
@@ -282,11 +283,16 @@ impl<'a> TopicConfigs<'a> {
     }
 }
 
-/// Configuration of a broker: its own dynamic values, then the cluster's, then the static ones.
-pub(crate) fn broker_config(image: &Image, fixed: &BrokerConfig, node_id: NodeId) -> BrokerConfig {
+/// Configuration of a broker: its own dynamic values, then the cluster's, then the static ones. A restored default comes last.
+pub fn broker_config(image: &Image, fixed: &BrokerConfig, node_id: NodeId) -> BrokerConfig {
     let values = |resource| -> BTreeMap<String, String> {
-        let all = image.config(&resource).into_iter().flat_map(|values| values.iter());
-        all.filter(|(name, _)| !is_state(name)).map(|(name, value)| (name.clone(), value.clone())).collect()
+        let Some(all) = image.config(&resource) else { return BTreeMap::new() };
+        let is_hidden =
+            |name: &str| is_state(name) || is_restored(all, name) && fixed.has_static_default(name);
+        all.iter()
+            .filter(|(name, _)| !is_hidden(name))
+            .map(|(name, value)| (name.clone(), value.clone()))
+            .collect()
     };
     let (cluster, own) = (values(ConfigResource::cluster()), values(ConfigResource::broker(node_id)));
     let (config, errors) = fixed.with_stored(&cluster, &own);

@@ -146,6 +146,9 @@ impl Recovery {
     }
 }
 
+#[doc(hidden)]
+pub use crate::{publisher::broker_config, start::mark_restored};
+
 /// Sets those of these broker keys for the whole cluster that it does not set yet, and returns them.
 ///
 /// # Errors

@@ -36,6 +36,8 @@ pub struct Node {
 
 /// Value that replaces the id of the run after a clean shutdown.
 pub(crate) const CLEAN: &[u8] = b"clean";
+/// In place of the id of a run, until the first start of a restored node.
+const RESTORED: &[u8] = b"restored";
 
 /// Decides whether a start is clean (KIP-966). That needs one of two proofs in the store: the marker of a graceful shutdown,
 /// or the id of the present run. A run is one mount of the volume in one boot, within which the page cache keeps every
@@ -45,6 +47,7 @@ pub(crate) struct BootState {
     id: Bytes,
     /// Broker epoch of the last registration, if no write was lost since then.
     kept_epoch: Option<i64>,
+    pub is_restored: bool,
 }
 
 impl BootState {
@@ -54,8 +57,9 @@ impl BootState {
         let stored = stored_state(store)?;
         let is_clean = stored.as_ref().is_some_and(|(stored_id, _)| stored_id == CLEAN);
         let is_same_run = stored.as_ref().is_some_and(|(stored_id, _)| *stored_id == id);
+        let is_restored = stored.as_ref().is_some_and(|(stored_id, _)| stored_id == RESTORED);
         let kept_epoch = stored.filter(|_| is_clean || is_same_run).map(|(_, epoch)| epoch);
-        let state = Self { id, kept_epoch };
+        let state = Self { id, kept_epoch, is_restored };
         if let Some(epoch) = kept_epoch.filter(|_| is_clean) {
             // From here on, a power loss loses records again.
             write_state(store, &state.id, epoch, Durability::Disk).await?;
@@ -90,6 +94,11 @@ impl BootState {
             Some(_) | None => Ok(()),
         }
     }
+}
+
+/// Marks a store as restored. It has lost records, even if the operating system has kept running.
+pub fn mark_restored(ops: &mut Ops) {
+    ops.put(&Key::BootId, [RESTORED, b" -1"].concat());
 }
 
 fn stored_state(store: &Store) -> Result<Option<(Bytes, i64)>, StorageError> {

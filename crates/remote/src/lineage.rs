@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
-use super::segment::{Epochs, Segment, with_earlier};
+use super::segment::{Epochs, Segment, epoch_at, with_earlier};
 use klamm_base::types::{LeaderEpoch, Offset, TimestampMs};
 use klamm_metadata::recover::LEADER_EPOCHS_SKIPPED;
 
@@ -95,6 +95,27 @@ impl History<'_> {
         }
         checkpoint.to_vec()
     }
+}
+
+/// Extends a log that begins at `start` by the preserved segments before it, back to `target` or to the first gap. Returns
+/// its new start and epochs.
+pub fn rewind(
+    segments: &[Segment],
+    (mut start, epochs): (Offset, &Epochs),
+    target: Offset,
+) -> (Offset, Vec<(LeaderEpoch, Offset)>) {
+    let (mut sorted, mut epochs) = (Vec::from_iter(segments), epochs.to_vec());
+    // As in `newest`, a later leader's records replace those of an earlier one.
+    sorted.sort_by_key(|one| Reverse((one.last_epoch(), one.end)));
+    for one in sorted {
+        let is_known = epochs.first().is_some_and(|(_, first)| one.end > *first);
+        let precedes = one.last_epoch() <= epoch_at(&epochs, start);
+        let fits = if is_known { one.matches(&epochs, Offset::MAX) } else { precedes };
+        if fits && start > target && (one.start..one.end).contains(&(start - 1)) {
+            (start, epochs) = (one.start.max(target), with_earlier(&one.epochs, &epochs));
+        }
+    }
+    (start, epochs)
 }
 
 /// Returns overlapping segments with their last common offset, at which they must have the same batch. Equal epochs do

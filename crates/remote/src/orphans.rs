@@ -12,6 +12,7 @@ use tokio::sync::Semaphore;
 
 use super::RemoteError;
 use super::bucket::Listed;
+use super::segment::{Event, State};
 use super::tier::Tier;
 use super::view::View;
 use klamm_base::types::{Offset, TimestampMs, TopicIdPartition};
@@ -35,7 +36,7 @@ impl Cutoff {
     /// Without a manifest, the end offset is unknown, so the age decides as well.
     fn expires(self, orphan: &Listed) -> bool {
         let is_old = orphan.start < self.log_start && orphan.written_ms < self.written_ms;
-        orphan.end.map_or(is_old, |end| end <= self.log_start)
+        orphan.manifest.as_ref().map_or(is_old, |segment| segment.end <= self.log_start)
     }
 }
 
@@ -96,6 +97,7 @@ pub(crate) async fn delete_orphans(
     partition: TopicIdPartition,
     view: &View,
     cutoff: Cutoff,
+    reason: Reason,
 ) -> Result<(), RemoteError> {
     let remember =
         |kept| tier.orphans.partitions.lock().insert(partition, Tracked { topic: Arc::clone(topic), kept });
@@ -114,6 +116,13 @@ pub(crate) async fn delete_orphans(
         // After a power failure, the log must not start before these segments again.
         tier.logs.store().commit(Ops::new(), Durability::Disk).await?;
         for orphan in &expired {
+            // The journal then has the time from which it is preserved.
+            if let Some(segment) = orphan.manifest.clone().filter(|_| tier.preserves(reason)) {
+                let [copied, deleting] = [State::Copied, State::Deleting]
+                    .map(|state| segment.change(state, tier.node, tier.logs.clock().now_ms()));
+                tier.journal.publish(partition, vec![Event::Added(segment), copied, deleting]).await?;
+                continue;
+            }
             tier.bucket
                 .delete_listed(orphan, tier.permit(topic, partition, orphan.id, Reason::Unreferenced))
                 .await?;

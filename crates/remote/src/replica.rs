@@ -55,7 +55,7 @@ impl Round<'_> {
             if !log.is_generation(state.generation) {
                 break;
             }
-            let plan = plan(&Situation {
+            let mut plan = plan(&Situation {
                 log: &state,
                 view: &view,
                 policy: self.policy(),
@@ -64,6 +64,7 @@ impl Round<'_> {
                 now_ms: self.now_ms + (tier.clock().monotonic_ms() - began_ms),
                 pending: attempt.pending.as_ref().map(|(segment, _)| segment.id),
             });
+            plan.delete.retain(|segment| !tier.is_preserved(&view, segment, Reason::Unreferenced));
             if plan.copied_end.is_some() {
                 log.set_copied_end(plan.copied_end, state.generation);
             }
@@ -112,7 +113,11 @@ impl Round<'_> {
 
     fn policy(&self) -> Policy {
         let policy = Policy::from(&*self.log.config());
-        if self.expires { policy } else { Policy { total: Limits::default(), ..policy } }
+        if self.expires && !self.log.is_held() {
+            policy
+        } else {
+            Policy { total: Limits::default(), ..policy }
+        }
     }
 
     async fn sweep_orphans(&self, view: &View, log_start: Offset) -> Result<(), RemoteError> {
@@ -121,7 +126,8 @@ impl Round<'_> {
         let cutoff = Cutoff { log_start, written_ms };
         // A broker that has copied nothing must not choose the cluster's location.
         if tier.orphans.is_due(key_of(log), cutoff) && tier.has_location().await? {
-            Box::pin(delete_orphans(tier, log.topic(), key_of(log), view, cutoff)).await?;
+            Box::pin(delete_orphans(tier, log.topic(), key_of(log), view, cutoff, Reason::Unreferenced))
+                .await?;
         }
         Ok(())
     }
@@ -186,7 +192,7 @@ impl Round<'_> {
     }
 }
 
-/// Marks segments of a partition as being deleted, and deletes the first ones.
+/// Marks segments of a partition as being deleted, and deletes the first ones that are not preserved.
 async fn delete(
     tier: &Tier,
     partition: TopicIdPartition,
@@ -196,9 +202,9 @@ async fn delete(
     tier.claim().await?;
     // After a power failure, the log must not start before these segments again.
     tier.logs.store().commit(Ops::new(), Durability::Disk).await?;
-    mark_deleting(tier, partition, segments).await?;
+    let view = mark_deleting(tier, partition, segments).await?;
     let (mut deleted, mut result) = (Vec::new(), Ok(()));
-    for segment in segments.iter().take(STEP_SEGMENTS) {
+    for segment in segments.iter().filter(|one| !tier.is_preserved(&view, one, reason)).take(STEP_SEGMENTS) {
         let counters = [Counter::DeleteRequests, Counter::DeleteErrors];
         result = tier.metrics.attempt(&segment.topic, counters, tier.delete_segment(segment, reason).await);
         if result.is_err() {
@@ -259,10 +265,12 @@ pub(crate) async fn purge(
     reason: Reason,
 ) -> Result<(), RemoteError> {
     // First, as only the known segments make another process continue after a crash.
-    Box::pin(delete_orphans(tier, topic, partition, &tier.view(partition).await?, Cutoff::ALL)).await?;
+    Box::pin(delete_orphans(tier, topic, partition, &tier.view(partition).await?, Cutoff::ALL, reason))
+        .await?;
     while !segments.is_empty() {
         let view = delete(tier, partition, &segments, reason).await?;
         segments = segments.iter().filter_map(|segment| view.get(segment.id).cloned()).collect();
+        segments.retain(|segment| !tier.is_preserved(&view, segment, reason));
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -43,6 +44,8 @@ pub(crate) struct Tier {
     lookups: Mutex<VecDeque<(Uuid, Arc<Lookup>)>>,
     pub claims: Claims,
     pub orphans: Orphans,
+    /// Time for which the objects of a deleted segment stay, as a backup may need them.
+    pub preserve_ms: AtomicI64,
 }
 
 pub(crate) fn key_of(log: &Partition) -> TopicIdPartition {
@@ -63,6 +66,17 @@ impl Tier {
             Removed::Segment(&kafka_id(id)),
             reason,
         )
+    }
+
+    /// True if segments that are removed for this reason are preserved first. Disabling asks for their deletion.
+    pub(crate) fn preserves(&self, reason: Reason) -> bool {
+        reason != Reason::TieringDisabled && self.preserve_ms.load(Ordering::Relaxed) > 0
+    }
+
+    /// True for a segment that is marked as being deleted, and whose objects still have to stay.
+    pub(crate) fn is_preserved(&self, view: &View, segment: &Segment, reason: Reason) -> bool {
+        let since_ms = self.logs.clock().now_ms() - self.preserve_ms.load(Ordering::Relaxed);
+        self.preserves(reason) && view.removed_ms(segment.id).is_some_and(|removed_ms| removed_ms > since_ms)
     }
 
     pub(crate) async fn delete_segment(&self, segment: &Segment, reason: Reason) -> Result<(), RemoteError> {
@@ -95,6 +109,7 @@ impl Tier {
             lookups: Mutex::default(),
             claims: Claims::default(),
             orphans: Orphans::default(),
+            preserve_ms: AtomicI64::new(0),
         };
         tier.set_quotas(config);
         tier

@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::OnceCell;
@@ -53,6 +54,8 @@ impl RemoteStorage {
             // The logs must have the configurations of this image, or a later change would not end the pause.
             let image = self.host.metadata.image();
             self.host.metadata.wait_for_listeners().await;
+            let preserve_ms = config.number("klamm.log.preserve.ms").filter(|_| image.has_backups());
+            self.tier.preserve_ms.store(preserve_ms.unwrap_or(0), Ordering::Relaxed);
             let jobs = self.jobs(&mut unknown);
             attempts.retain(|key, attempt| attempt.is_none() || jobs.contains_key(key));
             self.tier.orphans.retain(|key| jobs.contains_key(key));
@@ -128,7 +131,11 @@ impl RemoteStorage {
             .filter(|(key, _)| image.topics.by_id(key.topic_id).is_none() && !strays.contains(&key.topic_id))
         {
             let view = self.journal.view(key).unwrap_or_default();
-            let (segments, seen) = (view.all().count(), before.get(&key));
+            let due = view.all().filter(|one| !self.tier.is_preserved(&view, one, Reason::TopicDeleted));
+            let (segments, seen) = (due.count(), before.get(&key));
+            if segments == 0 && !view.is_empty() && !orphaned.contains_key(&key) {
+                continue;
+            }
             let rounds = seen.filter(|(count, _)| *count == segments).map_or(0, |(_, rounds)| rounds + 1);
             unknown.insert(key, (segments, rounds));
             let is_responsible = self.journal.is_led_here(&image, key) || orphaned.contains_key(&key);

@@ -10,7 +10,7 @@ use imbl::{HashMap, OrdMap};
 use uuid::Uuid;
 
 use super::segment::{Epochs, Event, Segment, State};
-use klamm_base::types::Offset;
+use klamm_base::types::{Offset, TimestampMs};
 
 /// Remote segments of a partition. Clones are cheap.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +19,8 @@ pub struct View {
     segments: OrdMap<(Offset, Uuid), Arc<Segment>>,
     ends: HashMap<Uuid, Offset>,
     deleted_end: Offset,
+    /// When the deletion of each copied segment began.
+    removed_ms: HashMap<Uuid, TimestampMs>,
 }
 
 impl View {
@@ -37,9 +39,11 @@ impl View {
                 };
                 if old.state == State::Copied {
                     self.deleted_end = self.deleted_end.max(old.end);
+                    self.removed_ms.insert(old.id, change.at_ms);
                 }
                 if change.state == State::Deleted {
                     self.ends.remove(&old.id);
+                    self.removed_ms.remove(&old.id);
                     self.segments.remove(&(old.end, old.id));
                 } else {
                     let new = Segment { state: change.state, custom: change.custom, ..Segment::clone(&old) };
@@ -65,6 +69,11 @@ impl View {
     /// Returns the largest end offset of a copied segment whose deletion has begun.
     pub fn deleted_end(&self) -> Offset {
         self.deleted_end
+    }
+
+    /// Returns when the deletion of a segment began, if it had been copied completely.
+    pub fn removed_ms(&self, id: Uuid) -> Option<TimestampMs> {
+        self.removed_ms.get(&id).copied()
     }
 
     /// Iterates over the copied segments that end after an offset, in the order of their end offsets.

@@ -69,19 +69,21 @@ impl Repairs {
     /// # Errors
     /// If they cannot be read.
     pub fn plan(image: &Image, logs: &Logs, reset: Reset) -> Result<Self, StorageError> {
-        Self::plan_with(image, logs, reset, &[])
+        Self::plan_with(image, logs, reset, &[], None)
     }
 
-    /// Also rewinds the groups of the `replaced` topics, whose offsets belong to an earlier topic of that name.
+    /// Also rewinds the groups of the `replaced` topics, whose offsets belong to an earlier topic of that name. The
+    /// retention of all offsets restarts at `renewed_ms`.
     pub(crate) fn plan_with(
         image: &Image,
         logs: &Logs,
         reset: Reset,
         replaced: &[Arc<str>],
+        renewed_ms: Option<TimestampMs>,
     ) -> Result<Self, StorageError> {
         let mut repairs = Self::default();
         transactions::plan(&mut repairs, logs, reset)?;
-        positions::plan_committed_offsets(&mut repairs, image, logs, replaced)?;
+        positions::plan_committed_offsets(&mut repairs, image, logs, replaced, renewed_ms)?;
         positions::plan_share_groups(&mut repairs, image, logs)?;
         Ok(repairs)
     }

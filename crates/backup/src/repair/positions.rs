@@ -1,13 +1,13 @@
-//! Moves positions of groups that are beyond the end of their partition back to it.
+//! Moves positions of groups that are beyond the end of their partition back to it, and restarts their retention.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use super::{Entry, Logs, PartitionKey, Repairs, damaged, of_topic, replay};
 use klamm_base::error::StorageError;
-use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, Offset, ProducerId, SHARE_GROUP_STATE_TOPIC};
+use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, Offset, ProducerId, SHARE_GROUP_STATE_TOPIC, TimestampMs};
 use klamm_coordinator::RecordError;
-use klamm_coordinator::group::group_record::Record;
+use klamm_coordinator::group::group_record::{GroupMetadata, Record};
 use klamm_coordinator::group::offsets::CommittedOffset;
 use klamm_coordinator::share_state::share_state_record::{self, Snapshot, Value};
 use klamm_log::Marker;
@@ -27,21 +27,27 @@ type Committed = BTreeMap<(Arc<str>, Arc<str>, i32), (Offset, Option<CommittedOf
 struct Offsets {
     committed: Committed,
     pending: HashMap<ProducerId, Committed>,
+    /// Classic groups whose offsets expire from the time at which they became empty.
+    empty_groups: BTreeMap<Arc<str>, Option<GroupMetadata>>,
 }
 
 impl Offsets {
     fn add(&mut self, entry: Entry) -> Result<(), RecordError> {
         match entry {
             Entry::Marker(marker) => self.end(&marker),
-            Entry::Record { offset, key, value, transaction, .. } => {
-                if let Some(Record::Offset { group_id, topic, partition, value }) =
-                    Record::decode(key, value)?
-                {
+            Entry::Record { offset, key, value, transaction, .. } => match Record::decode(key, value)? {
+                Some(Record::Offset { group_id, topic, partition, value }) => {
                     let offsets =
                         transaction.map_or(&mut self.committed, |id| self.pending.entry(id).or_default());
                     offsets.insert((group_id, topic, partition), (offset, value));
                 }
-            }
+                Some(Record::Group { group_id, value }) => {
+                    let empty =
+                        value.filter(|group| group.members.is_empty() && !group.protocol_type.is_empty());
+                    self.empty_groups.insert(group_id, empty);
+                }
+                Some(Record::Consumer(_) | Record::Share(_) | Record::Streams(_)) | None => {}
+            },
         }
         Ok(())
     }
@@ -62,13 +68,22 @@ pub(super) fn plan_committed_offsets(
     image: &Image,
     logs: &Logs,
     replaced: &[Arc<str>],
+    renewed_ms: Option<TimestampMs>,
 ) -> Result<(), StorageError> {
     for (key, log) in of_topic(logs, CONSUMER_OFFSETS_TOPIC) {
         let mut offsets = Offsets::default();
         replay(log, |entry| offsets.add(entry))?;
         repairs.markers.get(&key).into_iter().flatten().for_each(|marker| offsets.end(marker));
+        let mut records = Vec::new();
+        for (group_id, group) in offsets.empty_groups {
+            let value = group
+                .zip(renewed_ms)
+                .map(|(group, state_since_ms)| GroupMetadata { state_since_ms, ..group });
+            records.extend(value.is_some().then_some(Record::Group { group_id, value }));
+        }
         for ((group_id, topic, partition), (_, value)) in offsets.committed {
-            let Some((value, topic_id)) = value.zip(image.topics.get(&topic).map(|topic| topic.id)) else {
+            let Some((mut value, topic_id)) = value.zip(image.topics.get(&topic).map(|topic| topic.id))
+            else {
                 continue;
             };
             let Some(mut end) = end_of(image, logs, (topic_id, partition)) else { continue };
@@ -79,13 +94,26 @@ pub(super) fn plan_committed_offsets(
             repairs
                 .committed
                 .insert((Arc::clone(&group_id), Arc::clone(&topic), partition), value.offset.min(end));
-            if value.offset <= end && !is_replaced {
+            if value.offset > end || is_replaced {
+                value = CommittedOffset { offset: end, leader_epoch: -1, topic_id, ..value };
+                repairs.positions += usize::from(!is_replaced);
+            } else if renewed_ms.is_none() {
                 continue;
             }
-            let value = Some(CommittedOffset { offset: end, leader_epoch: -1, topic_id, ..value });
-            let record = Record::Offset { group_id, topic, partition, value }.encode();
-            repairs.records.entry(key).or_default().push(record.map_err(|error| damaged(log, &error))?);
-            repairs.positions += usize::from(!is_replaced);
+            let age_ms =
+                renewed_ms.map_or(0, |now_ms| now_ms.saturating_sub(value.commit_timestamp_ms).max(0));
+            value.commit_timestamp_ms += age_ms;
+            if value.expire_timestamp_ms != -1 {
+                value.expire_timestamp_ms = value.expire_timestamp_ms.saturating_add(age_ms);
+            }
+            records.push(Record::Offset { group_id, topic, partition, value: Some(value) });
+        }
+        for record in records {
+            repairs
+                .records
+                .entry(key)
+                .or_default()
+                .push(record.encode().map_err(|error| damaged(log, &error))?);
         }
     }
     Ok(())

@@ -68,11 +68,8 @@ fn run(
             checkpoint: 1,
             cluster_id: "c".to_owned(),
             metadata_offset: 10 * i64::from(node_id),
-            has_registry: false,
-            topic_defaults: BTreeMap::new(),
-            files: Vec::new(),
-            origins: BTreeMap::new(),
             census: Some(Census::of(&image(isr, 1), &logs, &BTreeSet::new())),
+            ..Listing::default()
         };
         (node_id, serde_json::to_vec(&listing).unwrap())
     });

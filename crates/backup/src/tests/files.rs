@@ -16,7 +16,10 @@ use crate::wire::{Listing, Request};
 use crate::{complete_restore, room};
 use klamm_base::platform;
 use klamm_config::cluster::{Controllers, VoterAddress};
+use klamm_config::dynamic::{ConfigOp, RELEASE_RETENTION, RETENTION_HOLD};
 use klamm_config::meta_properties::StoreOptions;
+use klamm_metadata::ConfigResource;
+use klamm_metadata::command::ConfigChange;
 use klamm_metadata::testing::Node;
 use klamm_storage::Store;
 
@@ -48,6 +51,10 @@ fn a_restored_node_is_a_new_cluster_with_the_same_data() {
 /// Backs up and restores a node, whose records are from 1970, and returns the report.
 fn report_of(running: &Running) -> String {
     running.backup(FREELY).unwrap();
+    restore_report(running)
+}
+
+pub(super) fn restore_report(running: &Running) -> String {
     let mut output = Vec::new();
     running
         .restore(FREELY)
@@ -71,10 +78,39 @@ fn the_defaults_for_topics_are_restored() {
 }
 
 #[test]
-fn expired_records_are_reported_and_their_deletion_is_postponed() {
-    let report = report_of(&Running::new());
-    assert!(report.contains("beyond their retention: orders-0."), "{report}");
-    assert!(report.lines().last().unwrap().contains("log.initial.task.delay.ms"), "{report}");
+fn a_file_takes_precedence_over_a_restored_default_but_not_over_an_administrator() {
+    let running = Running::with(&[("log.retention.minutes", "1")]);
+    report_of(&running);
+    let node = running
+        .runtime
+        .block_on(Node::start_with(&running.path("restored"), &[("log.retention.hours", "2")]));
+    assert_eq!(node.metadata.topic_config(TOPIC).retention_ms, 7_200_000);
+    alter(&running, &node, "log.retention.ms", ConfigOp::Set("60000".to_owned()));
+    assert_eq!(node.metadata.topic_config(TOPIC).retention_ms, 60_000);
+}
+
+fn alter(running: &Running, node: &Node, key: &str, op: ConfigOp) {
+    let change = ConfigChange { resource: ConfigResource::cluster(), changes: vec![(key.to_owned(), op)] };
+    running.runtime.block_on(node.metadata.incremental_alter_configs(vec![change], false)).remove(0).unwrap();
+    running.runtime.block_on(node.metadata.wait_for_listeners());
+}
+
+#[test]
+fn expired_records_are_held_until_they_are_released() {
+    let running = Running::new();
+    let report = report_of(&running);
+    assert!(
+        report.contains("beyond their retention: orders-0.") && report.contains(RELEASE_RETENTION),
+        "{report}"
+    );
+    let node = running.runtime.block_on(Node::start(&running.path("restored")));
+    let left = || {
+        node.logs.apply_retention_at(i64::MAX / 2);
+        values(&node.logs.get(running.log.topic_id(), 0).unwrap()).len()
+    };
+    assert_eq!(left(), 2);
+    alter(&running, &node, RETENTION_HOLD, ConfigOp::Delete);
+    assert_eq!(left(), 0);
 }
 
 #[test]

@@ -4,6 +4,7 @@ mod capture;
 mod checkpoints;
 mod coverage;
 mod files;
+mod mistakes;
 mod repair;
 mod series;
 
@@ -19,13 +20,14 @@ use tokio::runtime::Runtime;
 use crate::backup::Terms;
 use crate::capture::Scope;
 use crate::error::{BackupError, Result};
+use crate::offloaded::Access;
 use crate::outcome::Outcome;
 use crate::pace::Pace;
 use crate::report::Restored;
 use crate::repository::Repository;
 use crate::restore::Order;
 use crate::wire::{Ask, Request};
-use crate::{Checkpoints, backup, restore};
+use crate::{Checkpoints, backup, inspect, restore};
 use klamm_base::clock::Clock;
 use klamm_config::cluster::Controllers;
 use klamm_log::{Origin, Partition, ReadUpTo};
@@ -96,7 +98,7 @@ impl Running {
         backup::run(&self.repository(), &alone(), Terms::default(), &|_, request| self.ask(request), pace)
     }
 
-    fn backup_on(&self, terms: Terms) -> Result<String> {
+    fn backup_on(&self, terms: Terms<'_>) -> Result<String> {
         backup::run(&self.repository(), &alone(), terms, &|_, request| self.ask(request), FREELY)
     }
 
@@ -117,8 +119,22 @@ impl Running {
             data,
             member: None,
             is_dry_run,
+            instance_credentials: false,
         };
         restore::run(&order, self.runtime.handle(), pace)
+    }
+
+    fn states(&self) -> Vec<String> {
+        inspect::list(&self.repository(), Access::default())
+            .unwrap()
+            .rows
+            .iter()
+            .map(|row| row[2].clone())
+            .collect()
+    }
+
+    fn verify(&self, id: Option<&str>) -> Result<String> {
+        inspect::verify(&self.repository(), id, Access::default(), FREELY)
     }
 
     fn checkpoint_count(&self) -> usize {

@@ -324,3 +324,34 @@ fn a_restore_stores_the_end_of_a_log_as_its_high_watermark() {
     let reopened = LogManager::open(store, Clock::virtual_at(1_000), LogSettings::default()).unwrap();
     assert_eq!(reopened.get(topic_id(TOPIC), 0).unwrap().offsets().high_watermark, 1);
 }
+
+#[test]
+fn a_restore_restarts_the_retention_of_offsets_and_of_empty_groups() {
+    let replicas = Replicas::new();
+    let group = |state_since_ms| {
+        let (protocol_type, protocol_name, leader, members) = ("consumer".into(), None, None, Vec::new());
+        let value = group_record::GroupMetadata {
+            protocol_type,
+            generation_id: 2,
+            protocol_name,
+            leader,
+            state_since_ms,
+            members,
+        };
+        group_record::Record::Group { group_id: "g".into(), value: Some(value) }.encode().unwrap()
+    };
+    let (log, (key, value)) = (replicas.log(CONSUMER_OFFSETS_TOPIC), group(5));
+    append(&log, BatchBuilder::new().record(5, Some(&key), value.as_deref()));
+    replicas.commit(BatchBuilder::new(), 0);
+    let Replicas { image, manager, .. } = &replicas;
+    Repairs::plan_with(image, &logs_of(image, manager), Reset::All, &[], Some(900))
+        .unwrap()
+        .apply(image, manager)
+        .unwrap();
+    let [_, before, renewed, after] = values(&log).try_into().unwrap();
+    assert_eq!(Some(renewed), group(900).1);
+    assert_eq!(
+        decode_offset(after).unwrap(),
+        CommittedOffset { commit_timestamp_ms: 900, ..decode_offset(before).unwrap() }
+    );
+}

@@ -7,22 +7,21 @@ use super::{FREELY, Running, assert_fails, contents, values};
 use crate::backup::{self, Terms};
 use crate::error::{Result, failed};
 use crate::series::Run;
-use crate::source;
 use crate::wire::{Listing, Request};
 
 const LARGE: usize = 500_000;
 
-fn keep(count: usize) -> Terms {
+pub(super) fn keep(count: usize) -> Terms<'static> {
     Terms { keep: Some(count), ..Terms::default() }
 }
 
-fn add_blob_file(running: &Running, fill: u8) {
+pub(super) fn add_blob_file(running: &Running, fill: u8) {
     running.append(&vec![fill; LARGE]);
     running.store().flush_and_index();
 }
 
 /// Makes a backup, and returns how many of the large values it has downloaded.
-fn downloads(running: &Running) -> u64 {
+pub(super) fn downloads(running: &Running) -> u64 {
     let total = AtomicU64::new(0);
     let ask = |_, request| {
         if let Request::Read { bytes, .. } = request {
@@ -47,7 +46,7 @@ fn a_later_backup_copies_only_new_files_and_each_can_be_restored() {
     running.restore(FREELY).unwrap();
     assert!(running.values_in("first") == first && running.restored_values() == values(&running.log));
     assert_fails(running.restore_to("other", Some("monday"), false, FREELY), "has no backup \"monday\"");
-    assert_eq!(running.repository().describe().unwrap().len(), 2);
+    assert_eq!(running.states().len(), 2);
 }
 
 #[test]
@@ -67,12 +66,16 @@ fn a_file_is_copied_again_if_its_copy_is_gone_or_it_may_be_another() {
 fn a_failed_backup_is_resumed() {
     let running = Running::new();
     (0..3).for_each(|fill| add_blob_file(&running, fill));
+    let files = AtomicU64::new(0);
     let fails_last = |_, request| {
-        if matches!(request, Request::Verify { .. }) {
-            failed("lost".to_owned())
-        } else {
-            running.ask(request)
+        if matches!(request, Request::Read { file, .. } if file as u64 + 1 == files.load(Ordering::Relaxed)) {
+            return failed("lost".to_owned());
         }
+        let answer = running.ask(request)?;
+        if let Ok(listing) = serde_json::from_slice::<Listing>(&answer) {
+            files.store(listing.files.len() as u64, Ordering::Relaxed);
+        }
+        Ok(answer)
     };
     assert_fails(running.backup_through(&fails_last), "lost");
     assert_eq!(downloads(&running), 0);
@@ -94,9 +97,7 @@ fn pruning_leaves_exactly_the_files_of_the_kept_backups() {
         let kept: Vec<_> =
             repository.ids().unwrap().iter().map(|id| repository.manifest(id).unwrap()).collect();
         assert_eq!(kept.len(), 2);
-        kept.iter().for_each(|manifest| {
-            drop(source::verify_and_mark_corrupt(&repository, manifest, FREELY).unwrap())
-        });
+        kept.iter().for_each(|manifest| drop(running.verify(manifest.id().as_deref()).unwrap()));
         let used =
             kept.iter().flat_map(|one| one.files()).map(|file| running.path("backup").join(&file.object));
         let expected: std::collections::BTreeSet<_> = used.chain([foreign.clone()]).collect();
@@ -111,9 +112,7 @@ fn incomplete_backups_neither_replace_nor_hide_the_last_complete_one() {
     let expected = values(&running.log);
     running.node.logs.delete_topic(running.log.topic_id()).unwrap();
     (0..2).for_each(|_| drop(running.backup_on(Terms { allows_incomplete: true, ..keep(1) }).unwrap()));
-    let states: Vec<_> =
-        running.repository().describe().unwrap().into_iter().map(|row| row[2].clone()).collect();
-    assert_eq!(states, ["complete", "INCOMPLETE"]);
+    assert_eq!(running.states(), ["complete", "INCOMPLETE"]);
     running.restore(FREELY).unwrap();
     assert_eq!(running.restored_values(), expected);
 }
@@ -135,7 +134,7 @@ fn a_run_that_was_overtaken_publishes_and_deletes_nothing() {
     let running = Running::new();
     let is_first = AtomicBool::new(true);
     let overtaken = |_, request| {
-        if matches!(request, Request::Verify { .. }) && is_first.swap(false, Ordering::Relaxed) {
+        if matches!(request, Request::Read { .. }) && is_first.swap(false, Ordering::Relaxed) {
             running.backup_on(keep(1)).unwrap();
         }
         running.ask(request)
@@ -143,11 +142,11 @@ fn a_run_that_was_overtaken_publishes_and_deletes_nothing() {
     assert!(running.backup_through(&overtaken).is_err());
     let repository = running.repository();
     assert_eq!(repository.ids().unwrap().len(), 1);
-    let earlier = Run::begin(&repository, 0).unwrap();
+    let earlier = Run::begin(&repository, 0, [1].into()).unwrap();
     running.backup(FREELY).unwrap();
-    assert_fails(earlier.prune(Some(1)), "has taken over");
+    assert_fails(earlier.prune(Some(1), &crate::lineage::Writer::default()), "has taken over");
     for id in repository.ids().unwrap() {
-        source::verify_and_mark_corrupt(&repository, &repository.manifest(&id).unwrap(), FREELY).unwrap();
+        running.verify(Some(&id)).unwrap();
     }
 }
 
@@ -180,14 +179,13 @@ fn files_that_fail_verification_are_copied_again() {
     let mut large = contents(&running.path("backup/files"));
     large.retain(|_, bytes| bytes.len() >= LARGE);
     large.iter().take(2).for_each(|(path, bytes)| fs::write(path, vec![7; bytes.len()]).unwrap());
-    assert_fails(source::verify_and_mark_corrupt(&repository, &first, FREELY), "nor do 1 more files");
+    assert_fails(running.verify(first.id().as_deref()), "nor do 1 more files");
     assert_eq!(downloads(&running), 2);
     running.restore(FREELY).unwrap();
-    let states = || Vec::from_iter(repository.describe().unwrap().into_iter().map(|row| row[2].clone()));
-    assert_eq!(states(), ["DAMAGED", "complete"]);
+    assert_eq!(running.states(), ["DAMAGED", "complete"]);
     large.iter().for_each(|(path, bytes)| fs::write(path, bytes).unwrap());
-    source::verify_and_mark_corrupt(&repository, &first, FREELY).unwrap();
-    assert_eq!(states(), ["complete", "complete"]);
+    running.verify(first.id().as_deref()).unwrap();
+    assert_eq!(running.states(), ["complete", "complete"]);
 }
 
 #[test]

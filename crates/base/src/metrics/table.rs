@@ -289,6 +289,7 @@ metrics! {
     Gauge REMOTE_UNCOPIED_AGE = "klamm_remote_uncopied_age_seconds" ["topic"], "Age of the oldest record that is not in tiered storage, including the active segment, in the partitions that this broker leads and copies; 0 without one.";
     Gauge REMOTE_PROBE_FAILED = "klamm_remote_probe_failed" [], "1 if the last check that this broker can write, read, list and delete in tiered storage failed.";
     Gauge REMOTE_STALLED_SECONDS = "klamm_remote_stalled_seconds" [], "Longest time for which a request to tiered storage has been unanswered.";
+    Gauge BACKUP_ATTEMPT_TIME = "klamm_backup_first_attempt_timestamp_seconds" [], "The time of the first run of `klamm backup`, until one makes a complete backup.";
     Gauge BACKUP_TIME = "klamm_backup_timestamp_seconds" [], "The point in time of the cluster's newest complete backup, once `klamm backup` has made one.";
     Gauge REMOTE_SNAPSHOT_TIME = "klamm_remote_snapshot_timestamp_seconds" [], "When this broker last confirmed that tiered storage has a current snapshot of the cluster, if it is the one that writes them.";
 

@@ -26,9 +26,32 @@ pub const GRANTED: &str = "klamm.granted.";
 /// Internal cluster-wide key with the time of the newest complete backup, in milliseconds.
 pub const LAST_BACKUP: &str = "klamm.backup.timestamp.ms";
 
+/// Internal cluster-wide key with the time at which a backup was first attempted, in milliseconds.
+pub const FIRST_BACKUP_ATTEMPT: &str = "klamm.backup.first.attempt.ms";
+
+/// Internal cluster-wide key with the restores from which the cluster descends.
+pub const LINEAGE: &str = "klamm.backup.lineage";
+
+/// Prefix of the internal keys that repeat a cluster-wide default which a restore took from the original's files. Such a
+/// default yields to a node's own file.
+pub const RESTORED: &str = "klamm.restored.";
+
+/// Broker key with the topics from which retention deletes nothing.
+pub const RETENTION_HOLD: &str = "klamm.retention.hold.topics";
+
+/// Command that removes a restore's [`RETENTION_HOLD`].
+pub const RELEASE_RETENTION: &str = "klamm configs --alter --entity-type brokers --entity-default --delete-config klamm.retention.hold.topics";
+
+/// True if a cluster-wide value is still the one that a restore has stored.
+pub fn is_restored(cluster: &BTreeMap<String, String>, name: &str) -> bool {
+    cluster.get(&format!("{RESTORED}{name}")).is_some_and(|value| cluster.get(name) == Some(value))
+}
+
 /// True for the cluster-wide keys that are state and not configuration. They are not shown to clients.
 pub fn is_state(name: &str) -> bool {
-    name.starts_with(GRANTED) || name == LAST_BACKUP
+    name.starts_with(GRANTED)
+        || name.starts_with(RESTORED)
+        || [LAST_BACKUP, FIRST_BACKUP_ATTEMPT, LINEAGE].contains(&name)
 }
 
 /// Keys of keystores and truststores, which change only for one listener (`SslConfigs.RECONFIGURABLE_CONFIGS`).

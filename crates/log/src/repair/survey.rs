@@ -85,7 +85,8 @@ impl Survey {
 impl Partition {
     /// Verifies extents from an offset on, for as long as `goes_on` accepts the next offset, and records the holes.
     /// Returns that offset; `None` at the end of the log. Blocks.
-    pub(crate) fn verify(
+    #[doc(hidden)]
+    pub fn verify(
         &self,
         from: Offset,
         mut goes_on: impl FnMut(Offset) -> bool,

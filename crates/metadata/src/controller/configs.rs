@@ -11,7 +11,7 @@ use crate::image::{enables_tiering, may_be_tiered};
 use crate::publisher::broker_config;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::BrokerConfig;
-use klamm_config::dynamic::{self, MIN_ISR_OF_FILES, is_state};
+use klamm_config::dynamic::{self, MIN_ISR_OF_FILES, RESTORED, is_state};
 use klamm_config::remote;
 use klamm_records::features::ELR_VERSION;
 use klamm_records::metadata_record::{ClearElrRecord, ConfigRecord, PartitionChangeRecord, Record};
@@ -290,7 +290,14 @@ fn records<'a>(
 ) -> Vec<ConfigRecord> {
     let always = resource.kind == ResourceType::Broker;
     let changes = names.filter(|name| always || before.get(*name) != after.get(*name));
-    changes.map(|name| config_record(resource, name.clone(), after.get(name).cloned())).collect()
+    let mut records = Vec::new();
+    for name in changes {
+        records.push(config_record(resource, name.clone(), after.get(name).cloned()));
+        // An administrator's value takes precedence over files, even if it equals the restored one.
+        let mark = Some(format!("{RESTORED}{name}")).filter(|mark| before.contains_key(mark));
+        records.extend(mark.map(|mark| config_record(resource, mark, None)));
+    }
+    records
 }
 
 /// Converts the resource for the configuration module.

@@ -207,6 +207,21 @@ impl Image {
         self.config(&ConfigResource::cluster())?.get(klamm_config::dynamic::LAST_BACKUP)?.parse().ok()
     }
 
+    /// Time at which a backup was first attempted.
+    #[doc(hidden)]
+    pub fn first_backup_attempt_ms(&self) -> Option<i64> {
+        self.config(&ConfigResource::cluster())?
+            .get(klamm_config::dynamic::FIRST_BACKUP_ATTEMPT)?
+            .parse()
+            .ok()
+    }
+
+    /// True if `klamm backup` has ever run.
+    #[doc(hidden)]
+    pub fn has_backups(&self) -> bool {
+        self.last_backup_ms().or(self.first_backup_attempt_ms()).is_some()
+    }
+
     /// Resources with values.
     pub fn configs(&self) -> impl Iterator<Item = (&ConfigResource, &Arc<ConfigValues>)> {
         self.configs.iter()

@@ -272,12 +272,13 @@ impl Bucket {
             if is_known(id) || name != format!("{stem}{suffix}") || !self.suffixes().contains(&suffix) {
                 continue;
             }
-            let one = listed.entry(stem.clone()).or_insert(Listed { id, stem, start, end: None, written_ms });
+            let one =
+                listed.entry(stem.clone()).or_insert(Listed { id, stem, start, manifest: None, written_ms });
             one.written_ms = one.written_ms.max(written_ms);
             if suffix == MANIFEST {
-                one.end = match self.read_manifest(&name).await {
+                one.manifest = match self.read_manifest(&name).await {
                     Err(error) if error.is_damage => None,
-                    segment => segment?.map(|(segment, _)| segment.end),
+                    segment => segment?.map(|(segment, _)| segment),
                 };
             }
         }
@@ -402,8 +403,8 @@ pub(crate) struct Listed {
     /// Names of its objects without their suffixes.
     stem: String,
     pub start: Offset,
-    /// End offset; `None` without a valid manifest.
-    pub end: Option<Offset>,
+    /// `None` without a valid one.
+    pub manifest: Option<Segment>,
     pub written_ms: TimestampMs,
 }
 

@@ -6,6 +6,7 @@ mod formats;
 mod guards;
 mod locations;
 mod orphans;
+mod preserved;
 mod reads;
 mod requests;
 mod rounds;

@@ -4,7 +4,7 @@ use super::rounds::{at_every_request, tiered};
 use super::*;
 
 /// Writes the objects of a segment that is not announced. Returns the name of its batches.
-async fn put_orphan(world: &World, start: Offset, end: Offset, has_manifest: bool) -> String {
+pub(super) async fn put_orphan(world: &World, start: Offset, end: Offset, has_manifest: bool) -> String {
     let orphan = Segment { partition: key_of(&world.log), ..segment(start, end) };
     let name = format!("t-{}/0/{start:020}-{}.log", kafka_id(world.log.topic_id()), kafka_id(orphan.id));
     world.tier.bucket.put(&name, "batches").await.unwrap();

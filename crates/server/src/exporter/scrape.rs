@@ -89,6 +89,8 @@ fn write(exporter: &Exporter, collected: &Collected) -> String {
     }
     if let Some(at_ms) = image.last_backup_ms() {
         sheet.put(&table::BACKUP_TIME, &[], at_ms / 1_000);
+    } else if let Some(at_ms) = image.first_backup_attempt_ms() {
+        sheet.put(&table::BACKUP_ATTEMPT_TIME, &[], at_ms / 1_000);
     }
     if let Some(remote) = broker.remote.get() {
         remote.put_metrics(&sheet);

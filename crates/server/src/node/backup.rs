@@ -6,12 +6,12 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
 use klamm_base::error::ApiError;
-use klamm_metadata::Metadata;
+use klamm_metadata::{Image, Metadata};
 
 /// Serves the backup requests that a handler has authorized.
 pub trait BackupService: Send + Sync {
-    /// Returns the age of a backup in milliseconds, if the request reports that it is complete.
-    fn completed_age_ms(&self, request: &[u8]) -> Option<i64>;
+    /// If the request reports an event whose time has to be recorded, returns its key and its age in milliseconds.
+    fn reported_event(&self, request: &[u8], image: &Image) -> Option<(&'static str, i64)>;
 
     /// Carries out a request, which may create or delete a checkpoint, and returns the response.
     fn serve<'a>(

@@ -11,6 +11,7 @@ use klamm_base::platform;
 use klamm_base::types::{
     CLUSTER_METADATA_TOPIC_ID, CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC,
 };
+use klamm_config::dynamic::RELEASE_RETENTION;
 use klamm_config::listener::host_port;
 use klamm_log::Partition;
 use klamm_metadata::controller::topics::spread_replicas;
@@ -58,12 +59,28 @@ pub fn of_cluster(broker: &BrokerHandles, sees: Sees<'_>) -> Vec<Finding> {
         problems.push(Kind::NodeDown.found(cause, &fix).titled(format!("Node {id} is down")));
     }
     problems.extend(partitions.failures(&address(image.brokers.values().find(|one| !one.fenced))));
+    problems.extend(held_topics(broker, sees));
     // Nobody expects a single broker to survive its own loss.
     if image.brokers.len() > 1 {
         problems.extend(partitions.risks());
         problems.extend(few_voters(broker).filter(|_| sees(ResourceType::Cluster, CLUSTER)));
     }
     problems
+}
+
+fn held_topics(broker: &BrokerHandles, sees: Sees<'_>) -> Option<Finding> {
+    let (config, mut names) = (broker.metadata.broker_config(), Names::default());
+    config
+        .held_topics()
+        .filter(|name| sees(ResourceType::Topic, name))
+        .for_each(|name| names.add(text::name(name)));
+    let cause =
+        format!("Retention deletes nothing from these topics, so that their restored records stay: {names}.");
+    let fix = format!(
+        "Raise the retention of the topics whose old records you need. Then run `{RELEASE_RETENTION}`."
+    );
+    (!names.is_empty())
+        .then(|| Kind::RetentionHeld.found(cause, &fix).titled("Retention is on hold".to_owned()))
 }
 
 fn few_voters(broker: &BrokerHandles) -> Option<Finding> {

@@ -3,6 +3,7 @@
 use std::fs;
 use std::net::TcpStream;
 
+use integration::Klamm;
 use integration::cluster::work::Progress;
 use integration::cluster::{Cluster, Layout, Voters};
 use integration::committed::read_all;
@@ -15,21 +16,45 @@ use super::setup::{COMBINED, MACHINES};
 
 /// Number of backups that stay.
 const KEPT: usize = 2;
+const PRESERVE: &str = "klamm.log.preserve.ms";
 
 /// Runs a command that must succeed.
 fn expect(line: &str) -> String {
     klamm(line).unwrap_or_else(|error| panic!("klamm {line}: {error}"))
 }
 
-/// Checks that the older backups are gone, and that this has not damaged the others.
-fn verify_backups() {
+/// Checks that the older backups are gone, and that this has not damaged the others. Returns their ids.
+fn verify_backups(may_lack_segments: bool) -> Vec<String> {
     let list = expect("backup backups --list");
     let ids: Vec<&str> =
         list.lines().filter_map(|line| line.split(' ').next()).filter(|id| id.ends_with('Z')).collect();
     assert!((1..=KEPT).contains(&ids.len()), "{list}");
-    for id in ids {
-        expect(&format!("backup backups --verify --id {id}"));
+    for id in &ids {
+        if let Err(error) = klamm(&format!("backup backups --verify --id {id}")) {
+            let lacks_segments =
+                error.contains("nor in tiered storage") && error.contains("is verified, but");
+            assert!(may_lack_segments && lacks_segments, "{error}");
+        }
     }
+    ids.into_iter().map(str::to_owned).collect()
+}
+
+/// Starts a copy of an older backup, with the original's backup job.
+fn fork(id: &str) {
+    note("ForkedCopy", format!("of backup {id}"));
+    let report = expect(&format!("restore backups --id {id} --data-dir trial"));
+    let node = format!("--override=node.id={}", restored_node(&report));
+    let trial = Klamm::spawn_in(file("trial").as_ref(), &[&node]).expect("the copy starts");
+    let refusal = klamm(&format!("backup backups --keep 1 -b {}", trial.bootstrap())).expect_err("a refusal");
+    assert!(refusal.contains("--take-over"), "{refusal}");
+}
+
+fn restored_node(report: &str) -> i32 {
+    report
+        .split("Restored as node ")
+        .nth(1)
+        .and_then(|rest| rest.split(' ').next()?.parse().ok())
+        .expect(report)
 }
 
 impl Life {
@@ -41,8 +66,28 @@ impl Life {
         records
     }
 
+    /// Deletes the topics after their last backup. The model keeps them.
+    fn delete_by_mistake(&self, cluster: &Cluster) {
+        let (names, bootstrap) =
+            (Vec::from_iter(self.model.topics.keys().map(String::as_str)), self.bootstrap(cluster));
+        note("MistakenDeletion", names.join(", "));
+        insist(&format!("configs --alter --broker-defaults --add-config {PRESERVE}=259200000"), &bootstrap);
+        for name in names.into_iter().chain([ORDERS]) {
+            insist(&format!("topics --delete --if-exists --topic {name}"), &bootstrap);
+        }
+    }
+
     pub fn restore(&mut self, cluster: &mut Cluster, records: u64) {
-        verify_backups();
+        let properties = fs::read_to_string(cluster.node(1).properties()).expect("a node's file");
+        let may_lack_segments = properties.contains(&format!("{PRESERVE}=5000"));
+        let ids = verify_backups(may_lack_segments);
+        if !self.random.one_in(4) {
+            self.delete_by_mistake(cluster);
+        }
+        if let [older, _] = &ids[..] {
+            fork(older);
+        }
+        assert_eq!(verify_backups(may_lack_segments), ids);
         let (machines, mut command) = (Vec::from_iter(1..=MACHINES), "restore backups".to_owned());
         let adds_bucket = self.setup.tiering && self.random.one_in(2);
         if adds_bucket {
@@ -57,12 +102,7 @@ impl Life {
             expect(&format!("{command} --config {}", cluster.node(voters[0]).properties().display()));
             voters
         } else {
-            let report = expect("restore backups --data-dir restored");
-            let id = report
-                .split("Restored as node ")
-                .nth(1)
-                .and_then(|rest| rest.split(' ').next()?.parse().ok())
-                .expect(&report);
+            let id = restored_node(&expect("restore backups --data-dir restored"));
             note("Restore", format!("as node {id}"));
             self.forget_quorum(cluster, &machines);
             self.destroy(cluster, &machines);
@@ -73,7 +113,7 @@ impl Life {
             fs::remove_file(file("bucket/klamm/owner")).expect("the lost cluster owns the bucket");
         }
         // The lost cluster has deleted segments since the backup.
-        for topic in self.model.topics.values_mut() {
+        for topic in self.model.topics.values_mut().filter(|_| may_lack_segments) {
             topic.is_lost |= topic.expires() && topic.config.contains_key("remote.storage.enable");
         }
         self.rebuild(cluster, &members, records);
@@ -128,6 +168,8 @@ impl Life {
             cluster.until("the restored node to listen", |_| TcpStream::connect(&first).ok());
             cluster.launch(*id);
         }
+        let release = "configs --alter --broker-defaults --delete-config klamm.retention.hold.topics";
+        insist(release, &self.bootstrap(cluster));
         self.settle(cluster);
         self.perform(cluster, &vec![Action::Join; 3_usize.saturating_sub(voters.len())]);
         self.perform(cluster, &[Action::Replicate, Action::RegisterSchema]);

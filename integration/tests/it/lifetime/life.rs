@@ -89,6 +89,8 @@ pub fn all_events() -> impl Iterator<Item = String> {
         "Damage",
         "RefusedStart",
         "StandIn",
+        "MistakenDeletion",
+        "ForkedCopy",
         "Restore",
         "RestoreStaticQuorum",
         "RestoreWithBucket",

@@ -24,7 +24,7 @@ const AGING: [(&str, &[&str]); 21] = [
     ("log.cleaner.backoff.ms", &["200", "1000"]),
     ("log.cleaner.min.cleanable.ratio", &["0", "0.1", "0.5"]),
     ("log.cleaner.delete.retention.ms", &["0", "500", "5000"]),
-    ("klamm.log.preserve.ms", &["5000", "600000"]),
+    ("klamm.log.preserve.ms", &["5000", "259200000"]),
     ("leader.imbalance.check.interval.seconds", &["2", "10", "300"]),
     ("replica.high.watermark.checkpoint.interval.ms", &["200", "5000"]),
     ("replica.fetch.backoff.ms", &["100", "1000"]),

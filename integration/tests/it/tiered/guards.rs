@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::clusters::{create_tiered, start_on, tier};
-use super::{klamm, tool};
+use super::{klamm, offsets, tool};
 use integration::cluster::PATIENCE;
 use integration::{Klamm, http, until};
 use serde_json::json;
@@ -139,4 +139,57 @@ fn a_backup_gets_the_newer_segments_and_schemas_of_the_bucket() {
     drop(node);
     assert_ne!(reserved(&klamm(&restore, "", &[]).success().stdout), earlier);
     assert_eq!(read(&start("third"), "--topic orders --group billing --max-messages 2"), "1\n2\n");
+}
+
+#[test]
+fn a_backup_outlasts_a_mistaken_deletion_for_the_preservation_time_and_then_names_the_lost_offsets() {
+    for mistake in [
+        "topics --delete --topic orders",
+        "configs --alter --topic orders --add-config retention.ms=1,local.retention.ms=1",
+    ] {
+        let scratch = tempfile::tempdir().expect("a directory");
+        let path = |name: &str| scratch.path().join(name).display().to_string();
+        let (url, backup) = (path("bucket"), path("backup"));
+        let start = |name: &str| {
+            start_on(&url, &scratch.path().join(name), &["--override=log.initial.task.delay.ms=0"])
+        };
+        let run = |node: &Klamm, line: &str| tool(node.bootstrap(), line, "").success();
+        let events =
+            |node: &Klamm| offsets(node.bootstrap(), "__remote_log_metadata", "latest").iter().sum::<i64>();
+        let verify = || klamm(&format!("backup {backup} --verify"), "", &[]);
+        let original = start("original");
+        run(&original, "topics --create --topic plain").lacks("Error");
+        create_tiered(original.bootstrap(), "");
+        tier(original.bootstrap(), "a\nb");
+        run(&original, &format!("backup {backup}"))
+            .contains("only in tiered storage: orders-0 at the offsets 0 to 1.");
+        tier(original.bootstrap(), "c");
+        let before = events(&original);
+        run(&original, mistake).lacks("Error");
+        until("the deletion", PATIENCE, || (events(&original) > before).then_some(()));
+        for _ in 0..2 {
+            let snapshot = || fs::read(path("bucket/klamm/snapshot")).ok();
+            let last = snapshot();
+            until("a snapshot", PATIENCE, || (snapshot() != last).then_some(()));
+        }
+        verify().success().contains("complete and verified");
+        drop(original);
+
+        let restore = |options: &str| {
+            klamm(&format!("restore {backup} --data-dir {}", path(options)), "", &[]).success()
+        };
+        restore(&format!("new --remote {url}")).lacks("LOST,");
+        let node = start("new");
+        assert_eq!(
+            run(&node, "console-consumer --topic orders --from-beginning --max-messages 3").stdout,
+            "a\nb\nc\n"
+        );
+        run(&node, "configs --alter --broker-defaults --add-config klamm.log.preserve.ms=0").lacks("Error");
+        run(&node, "topics --delete --topic orders").lacks("Error");
+        let lost = "nor in tiered storage: orders-0 at the offsets 0 to 1.";
+        until("the loss", PATIENCE, || verify().stderr.contains(lost).then_some(()));
+        klamm(&format!("backup {backup} --list"), "", &[]).success().contains("INCOMPLETE");
+        restore("late --dry-run").contains(lost);
+        restore(&format!("late --dry-run --remote {url}")).contains("MISSING from offset 0 to 1.");
+    }
 }

@@ -15,11 +15,11 @@ use crate::node::security::grants::requests::alter_state;
 use access::refusal_without_authorizer;
 use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::{ApiError, ErrorCode};
-use klamm_config::dynamic::{ConfigOp, LAST_BACKUP};
+use klamm_config::dynamic::ConfigOp;
 use klamm_security::acl::{CLUSTER, Operation, Permission, ResourceType};
 use klamm_security::authorizer::{Requester, Rule};
 
-/// Time in which the controller has to record a complete backup.
+/// Time in which the controller has to record a backup or its attempt.
 const RECORD_TIMEOUT_MS: i64 = 15_000;
 
 /// # Errors
@@ -27,9 +27,8 @@ const RECORD_TIMEOUT_MS: i64 = 15_000;
 pub(super) async fn serve(context: &Context, field: &[u8]) -> Result<Bytes, ApiError> {
     let (broker, connection) = (&context.broker, &context.connection);
     let Some(reason) = refusal(context) else {
-        if let Some(age_ms) = broker.backups.completed_age_ms(field) {
-            let change =
-                (LAST_BACKUP.to_owned(), ConfigOp::Set((broker.clock.now_ms() - age_ms).to_string()));
+        if let Some((key, age_ms)) = broker.backups.reported_event(field, &broker.metadata.image()) {
+            let change = (key.to_owned(), ConfigOp::Set((broker.clock.now_ms() - age_ms).to_string()));
             alter_state(broker, &[change], RECORD_TIMEOUT_MS).await?;
         }
         let has_registry = broker.schemas.url.get().is_some();

@@ -1,0 +1,80 @@
+//! `klamm backup --list` and `--verify`.
+
+use std::collections::BTreeSet;
+
+use indicatif::HumanBytes;
+
+use crate::error::{BackupError, Result, failed};
+use crate::manifest::FILES;
+use crate::offloaded::{Access, Tier};
+use crate::pace::Pace;
+use crate::repository::Repository;
+use crate::source;
+use crate::verdict::{State, Verdict};
+
+const COLUMNS: [(&str, usize); 5] = [("ID", 2), ("TIME", 4), ("STATE", 5), ("NODES", 5), ("SIZE", 0)];
+
+/// The backups of a location, the oldest first.
+pub(crate) struct Table {
+    pub columns: Vec<(&'static str, usize)>,
+    pub rows: Vec<Vec<String>>,
+    /// What the newest backup of each state lacks.
+    pub notes: String,
+}
+
+pub(crate) fn list(repository: &Repository, access: Access<'_>) -> Result<Table> {
+    let (ids, mut table) =
+        (repository.ids()?, Table { columns: COLUMNS.into(), rows: Vec::new(), notes: String::new() });
+    let only = ids.is_empty().then(|| repository.choose(None)).transpose()?;
+    let sizes = only.as_ref().map_or_else(|| repository.list(FILES), |only| repository.sizes(only))?;
+    let all = ids.iter().rev().map(|id| (id.as_str(), repository.manifest(id)));
+    let (mut tier, mut noted, mut writers) = (None, BTreeSet::new(), BTreeSet::new());
+    for (id, manifest) in all.chain(only.map(|only| ("-", Ok(only)))) {
+        if let Err(BackupError::Failed(_)) = manifest {
+            table.rows.push([id, "-", State::Damaged.name(), "-", "-", "-"].map(str::to_owned).into());
+            continue;
+        }
+        let manifest = manifest?;
+        if tier.is_none() && (access.url.is_some() || !manifest.offloaded.is_empty()) {
+            tier = Some(Tier::open(access, &manifest, &repository.runtime)?);
+        }
+        let missing = tier.as_mut().map_or(Ok(Vec::new()), |tier| tier.missing(&manifest));
+        let Verdict { state, lacks, .. } = Verdict::of(&manifest, &sizes, &missing);
+        if !lacks.is_empty() && noted.insert(state.name()) {
+            table.notes += &format!("Backup {id}: {lacks}");
+        }
+        let nodes = klamm_command::join(manifest.nodes.iter().map(|node| node.id), ",");
+        let (size, writer) = (HumanBytes(manifest.bytes()).to_string(), manifest.writer.lineage.to_string());
+        writers.insert(writer.clone());
+        table.rows.push(vec![id.to_owned(), manifest.created, state.name().to_owned(), nodes, size, writer]);
+    }
+    if writers.len() > 1 {
+        table.columns.splice(COLUMNS.len() - 1.., [("SIZE", 4), ("CLUSTER", 0)]);
+    }
+    table.rows.reverse();
+    table.rows.iter_mut().for_each(|row| row.truncate(table.columns.len()));
+    Ok(table)
+}
+
+/// Fails if the backup is worse than its run has reported.
+pub(crate) fn verify(
+    repository: &Repository,
+    id: Option<&str>,
+    access: Access<'_>,
+    pace: Pace<'_>,
+) -> Result<String> {
+    let mut manifest = repository.choose(id)?;
+    let (newer, was_incomplete) =
+        (repository.newer_than(&manifest)?, manifest.is_incomplete || manifest.format == 1);
+    let mut tier = Tier::open(access, &manifest, &repository.runtime)?;
+    source::verify_and_mark_corrupt(repository, &mut manifest, pace)?;
+    let verdict = Verdict::of(&manifest, &repository.sizes(&manifest)?, &tier.missing(&manifest));
+    let newer = newer.last().filter(|_| id.is_none());
+    let newer = newer
+        .map(|id| format!("Warning: the newer backups up to {id} are INCOMPLETE. Verify one with --id.\n"));
+    let (newer, lacks, summary) = (newer.unwrap_or_default(), &verdict.lacks, verdict.summary());
+    let text =
+        format!("{newer}{lacks}The backup of {} in {} is {summary}.", manifest.created, repository.shown);
+    let is_intact = verdict.state != State::Damaged && manifest.files().all(|file| file.is_checked);
+    if is_intact && (was_incomplete || verdict.state == State::Complete) { Ok(text) } else { failed(text) }
+}

@@ -1,0 +1,112 @@
+//! Decides which of several copies of a cluster may continue a series of backups.
+//!
+//! A restored cluster may, unless another has made a backup after the one that it came from. Its original may too, as the
+//! restore may have been a trial. The series has then forked, and only an operator knows which side is real. Until one
+//! takes the series over, the other's backups stay, and a restore has to name its backup.
+
+use serde::{Deserialize, Serialize};
+
+use klamm_config::dynamic::LINEAGE;
+use klamm_metadata::{ConfigResource, Image};
+
+/// The restores from which a cluster descends, the first one first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Lineage(pub Vec<Restore>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Restore {
+    pub id: u32,
+    /// Id of the backup, or the one that a backup at the time of the source would have.
+    pub from: String,
+}
+
+impl Lineage {
+    pub fn of(image: &Image) -> Self {
+        let text = image.config(&ConfigResource::cluster()).and_then(|values| values.get(LINEAGE));
+        text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+    }
+
+    /// True if a backup that the cluster `writer` has made is part of this cluster's past.
+    pub fn includes(&self, id: &str, writer: &Self) -> bool {
+        let later = self.0.strip_prefix(&writer.0[..]);
+        later.is_some_and(|later| later.first().is_none_or(|restore| id <= restore.from.as_str()))
+    }
+}
+
+impl std::fmt::Display for Lineage {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.0.last() {
+            Some(Restore { id, from }) => write!(f, "copy {id:08x} of {from}"),
+            None => f.write_str("the original"),
+        }
+    }
+}
+
+/// The cluster that has made a backup, and its claim to the series.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Writer {
+    pub lineage: Lineage,
+    /// Newest backup of the other side of an undecided fork.
+    pub rival: Option<String>,
+    pub has_taken_over: bool,
+}
+
+/// Admits a cluster to a series with this newest backup. `takeover` names a backup, so that a copied job cannot repeat it.
+pub(crate) fn admit(
+    lineage: &Lineage,
+    newest: Option<(&str, &Writer)>,
+    takeover: Option<&str>,
+) -> Result<Writer, String> {
+    let own = Writer { lineage: lineage.clone(), ..Writer::default() };
+    let foreign = newest.filter(|(id, writer)| !lineage.includes(id, &writer.lineage));
+    let rival = foreign.map(|(id, _)| id).or_else(|| newest?.1.rival.as_deref());
+    let has_taken_over = newest.is_some_and(|(_, last)| last.has_taken_over && last.lineage == *lineage);
+    match (takeover, rival, foreign) {
+        (Some(named), Some(rival), _) if named == rival => Ok(Writer { has_taken_over: true, ..own }),
+        (Some(named), Some(rival), _) => {
+            Err(format!("--take-over: the other cluster's newest backup is {rival}, not {named:?}"))
+        }
+        (Some(_), None, _) => {
+            Err("--take-over: no other cluster competes for this location. Remove the option".to_owned())
+        }
+        (None, _, Some((id, last))) if last.has_taken_over || !last.lineage.0.starts_with(&lineage.0) => {
+            Err(format!(
+                "another cluster ({}) has made backup {id} since it diverged from this one ({lineage}). No backup was made. If this \
+             is a trial or an outdated cluster, give it a location of its own. If it replaces the other one, stop that \
+             one's backups, and run this command once with --take-over {id}",
+                last.lineage
+            ))
+        }
+        (None, ..) => Ok(Writer { rival: rival.map(str::to_owned), has_taken_over, ..own }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Runs backups after the original's backup 0, from which `a` and `b` were restored. A capital letter takes over.
+    /// Returns `+` for an admitted run, `?` for one in an undecided fork, and `-` for a refused one.
+    fn series(runs: &str) -> String {
+        let mut newest = ("0".to_owned(), Writer::default());
+        let run = |(number, name): (usize, char)| {
+            let restore = Restore { id: name.to_ascii_lowercase().into(), from: "0".to_owned() };
+            let lineage = Lineage(Vec::from_iter((!"oO".contains(name)).then_some(restore)));
+            let rival = newest.1.rival.as_deref().filter(|_| newest.1.lineage == lineage);
+            let takeover = name.is_uppercase().then_some(rival.unwrap_or(&newest.0));
+            let Ok(writer) = admit(&lineage, Some((&newest.0, &newest.1)), takeover) else { return '-' };
+            newest = ((number + 1).to_string(), writer);
+            if newest.1.rival.is_some() { '?' } else { '+' }
+        };
+        runs.chars().enumerate().map(run).collect()
+    }
+
+    #[test]
+    fn a_copy_continues_the_series_only_if_nobody_has_written_since_or_it_takes_over() {
+        for (runs, expected) in
+            [("aab", "++-"), ("oao", "+-+"), ("oAaoA", "+++--"), ("aoaoOoa", "+?-?++-"), ("aoAao", "+?++-")]
+        {
+            assert_eq!(series(runs), expected, "{runs}");
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Records of a backup that are only in tiered storage, and whether that still has them.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use tokio::runtime::Handle;
+
+use crate::error::{BackupError, Result, failed};
+use crate::manifest::Manifest;
+use crate::repository::open_bucket;
+use klamm_base::types::{LeaderEpoch, Offset, TopicIdPartition, kafka_id, parse_kafka_id};
+use klamm_log::Partition;
+use klamm_remote::bucket::{Bucket, Found, Location};
+use klamm_remote::lineage;
+use klamm_remote::segment::Segment;
+
+/// The first records of a log, which its node has deleted after their copy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Offloaded {
+    pub topic: String,
+    topic_id: String,
+    pub partition: i32,
+    pub offsets: Range<Offset>,
+    epochs: Vec<(LeaderEpoch, Offset)>,
+}
+
+/// Names offsets in a message.
+pub(crate) fn show(ranges: &[Range<Offset>]) -> String {
+    klamm_command::join(ranges.iter().map(|range| format!("{} to {}", range.start, range.end - 1)), " and ")
+}
+
+impl Offloaded {
+    pub fn of(log: &Partition) -> Option<Self> {
+        let offsets = log.offsets().log_start..log.local_start();
+        (!offsets.is_empty()).then(|| Self {
+            topic: log.topic().to_string(),
+            topic_id: kafka_id(log.topic_id()),
+            partition: log.index(),
+            offsets,
+            epochs: log.epochs(),
+        })
+    }
+
+    /// Returns the intact ones of a partition's segments that have some of these records.
+    pub fn segments(&self, found: &[Found]) -> Vec<Segment> {
+        let intact = found.iter().filter(|one| one.is_intact()).map(|one| &one.segment);
+        intact
+            .filter(|one| one.end > self.offsets.start && one.matches(&self.epochs, Offset::MAX))
+            .cloned()
+            .collect()
+    }
+
+    pub fn missing(&self, found: &[Found]) -> Vec<Range<Offset>> {
+        lineage::gaps(&self.segments(found), self.offsets.clone())
+    }
+
+    pub fn name(&self, ranges: &[Range<Offset>]) -> String {
+        format!("{}-{} at the offsets {}", self.topic, self.partition, show(ranges))
+    }
+}
+
+/// For each of a backup's offloaded logs, the offsets that tiered storage lacks. Otherwise why that is unknown.
+pub(crate) type Missing = std::result::Result<Vec<Vec<Range<Offset>>>, String>;
+
+/// Tiered storage, as far as a command can read it. Its calls block.
+pub(crate) struct Tier<'a> {
+    runtime: &'a Handle,
+    bucket: std::result::Result<Bucket, String>,
+    /// The backups of a series mostly need the same segments.
+    listed: HashMap<TopicIdPartition, Vec<Found>>,
+}
+
+/// How a command reaches tiered storage.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Access<'a> {
+    /// Replaces the location that a backup has recorded.
+    pub url: Option<&'a str>,
+    pub instance_credentials: bool,
+}
+
+impl<'a> Tier<'a> {
+    /// Opens the location that this backup has recorded. Only one that the user has named must be readable.
+    pub fn open(access: Access<'_>, manifest: &Manifest, runtime: &'a Handle) -> Result<Self> {
+        let open = || {
+            let Some(url) = access.url.or(manifest.remote.as_deref()) else {
+                return failed("the backup does not record where it is".to_owned());
+            };
+            let location = Location::parse(url).map_err(|error| BackupError::Failed(error.0))?;
+            let bucket = open_bucket(&location.with_instance_credentials(access.instance_credentials))?;
+            let is_claimed = runtime.block_on(bucket.is_claimed())?;
+            if is_claimed {
+                Ok(bucket)
+            } else {
+                failed(format!("{url} is not the tiered storage of a cluster"))
+            }
+        };
+        let bucket = if access.url.is_some() { Ok(open()?) } else { open() };
+        let bucket = bucket.map_err(|error| {
+            format!("It was not checked ({error}): name it with klamm backup --verify --remote")
+        });
+        Ok(Self { runtime, bucket, listed: HashMap::new() })
+    }
+
+    pub fn missing(&mut self, manifest: &Manifest) -> Missing {
+        let of_log = |log: &Offloaded| {
+            let topic_id = parse_kafka_id(&log.topic_id).unwrap_or_default();
+            let key = TopicIdPartition { topic_id, partition: log.partition };
+            Ok(log.missing(match self.listed.entry(key) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(unknown) => {
+                    let found =
+                        self.runtime
+                            .block_on(self.bucket.as_ref()?.find_segments(&log.topic, key, |_| false));
+                    unknown.insert(found.map_err(|error| format!("Its check has failed: {error}"))?)
+                }
+            }))
+        };
+        manifest.offloaded.iter().map(of_log).collect()
+    }
+}

@@ -1,0 +1,135 @@
+//! Corruption on a node's disk, and copies that compete for a series.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+
+use super::files::restore_report;
+use super::series::{add_blob_file, downloads, keep};
+use super::{FREELY, Running, alone, assert_fails, contents, values};
+use crate::backup::{self, Terms};
+use crate::error::Result;
+use crate::founding::extend_lineage;
+use crate::lineage::Lineage;
+use crate::manifest::{Checksum, Manifest};
+use crate::repository::manifest_name;
+use klamm_config::cluster::Controllers;
+use klamm_metadata::Image;
+use klamm_metadata::recover::Recovery;
+
+/// Changes a byte of the value of [`add_blob_file`], as a disk would.
+fn flip(directory: &Path, fill: u8) {
+    let is_wanted = |(path, bytes): &(std::path::PathBuf, Vec<u8>)| {
+        path.extension().is_some_and(|end| end == "blob") && bytes.get(50_000) == Some(&fill)
+    };
+    let (path, mut bytes) = contents(directory).into_iter().find(is_wanted).unwrap();
+    let modified = fs::metadata(&path).unwrap().modified().unwrap();
+    bytes[60_000] ^= 1;
+    fs::write(&path, bytes).unwrap();
+    fs::File::open(path).unwrap().set_modified(modified).unwrap();
+}
+
+fn edit_newest(running: &Running, change: impl FnOnce(&mut Manifest)) {
+    let repository = running.repository();
+    let mut manifest = repository.choose(None).unwrap();
+    change(&mut manifest);
+    repository
+        .put(&manifest_name(&manifest.id().unwrap()), serde_json::to_vec(&manifest).unwrap().into())
+        .unwrap();
+}
+
+/// Makes the newest backup one of cd406845, which has uploaded its files as they are now.
+fn as_released(running: &Running) {
+    edit_newest(running, |manifest| {
+        for file in &mut manifest.nodes[0].files {
+            let mut checksum = Checksum::new();
+            checksum.add(&fs::read(running.path("backup").join(&file.object)).unwrap());
+            (file.sha256, file.is_checked) = (checksum.text(), false);
+        }
+    });
+}
+
+#[test]
+fn a_damaged_increment_is_refused_and_never_displaces_an_intact_backup() {
+    let running = Running::new();
+    (2..5).for_each(|fill| add_blob_file(&running, fill));
+    (0..2).for_each(|_| drop(running.backup(FREELY).unwrap()));
+    let intact = values(&running.log);
+    add_blob_file(&running, 9);
+    flip(&running.path("data/store"), 9);
+    assert_fails(running.backup_on(keep(1)), "fails verification");
+    for _ in 0..3 {
+        let text = running.backup_on(Terms { allows_incomplete: true, ..keep(2) }).unwrap();
+        assert!(
+            text.contains("lacks orders-0 at the offsets 5 to 5.") && text.ends_with("INCOMPLETE."),
+            "{text}"
+        );
+    }
+    assert_eq!(running.states(), ["complete", "complete", "DAMAGED", "DAMAGED"]);
+    assert!(restore_report(&running).contains("passes over 2 newer backup(s)"));
+    assert!(running.restored_values() == intact);
+}
+
+#[test]
+fn damage_that_an_earlier_release_has_copied_is_named_and_not_reused() {
+    let running = Running::new();
+    add_blob_file(&running, 9);
+    running.backup(FREELY).unwrap();
+    flip(&running.path("backup/files"), 9);
+    as_released(&running);
+    let (report, offsets) = (restore_report(&running), "lacks orders-0 at the offsets 2 to 2.");
+    assert!(
+        [offsets, "It is DAMAGED", " 0 partition(s) are complete"].iter().all(|text| report.contains(text)),
+        "{report}"
+    );
+    assert_fails(running.verify(None), offsets);
+    assert_eq!(downloads(&running), 1);
+    assert_eq!(running.states(), ["DAMAGED", "complete"]);
+}
+
+#[test]
+fn the_files_of_an_earlier_release_and_of_an_older_backup_are_reused() {
+    let running = Running::new();
+    add_blob_file(&running, 9);
+    running.backup(FREELY).unwrap();
+    as_released(&running);
+    assert_eq!(downloads(&running), 0);
+    edit_newest(&running, |manifest| {
+        assert!(manifest.files().all(|file| file.is_checked));
+        manifest.nodes[0].id = 2;
+        manifest.nodes[0].files.retain(|file| file.origin.is_none());
+    });
+    assert_eq!(downloads(&running), 0);
+}
+
+/// Backs up as a cluster that was restored from the newest backup.
+fn copy_of(running: &Running) -> impl Fn(Terms<'_>) -> Result<String> {
+    let mut image = Image::clone(&running.node.metadata.image());
+    extend_lineage(&mut image, running.repository().ids().unwrap().pop().unwrap()).unwrap();
+    let image = Arc::new(image);
+    move |terms| {
+        let ask = |_, request| running.ask_with(Arc::clone(&image), request);
+        backup::run(&running.repository(), &alone(), terms, &ask, FREELY)
+    }
+}
+
+#[test]
+fn a_fork_loses_no_side_until_one_takes_over() {
+    let running = Running::new();
+    running.backup(FREELY).unwrap();
+    let (trial, ids) = (copy_of(&running), || running.repository().ids().unwrap());
+    trial(keep(2)).unwrap();
+    let rival = ids().pop().unwrap();
+    assert!(running.backup_on(keep(1)).unwrap().contains(&format!("--take-over {rival}")));
+    let before = contents(&running.path("backup"));
+    assert_fails(trial(keep(1)), "since it diverged");
+    assert_fails(running.restore(FREELY), "two diverged copies");
+    assert!(ids()[0] == rival && contents(&running.path("backup")) == before);
+    running.backup_on(Terms { takeover: Some(&rival), ..keep(1) }).unwrap();
+    running.restore(FREELY).unwrap();
+    let restored = Recovery::examine(&running.path("restored"), &Controllers::ThisNode).unwrap();
+    assert_eq!(
+        Vec::from_iter(Lineage::of(restored.original_image()).0.into_iter().map(|one| one.from)),
+        ids()
+    );
+}
