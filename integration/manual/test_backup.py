@@ -85,7 +85,43 @@ def test_a_single_node(machine: Machine, examples: list[Example]) -> None:
     assert Client(machine).consume("orders") == ["apples"]
 
 
-@runs("backup/copy")
+@runs("backup/export", "backup/merge", "backup/load")
+def test_a_deleted_topic_returns_after_producers_have_recreated_it(machine: Machine, examples: list[Example]) -> None:
+    (restore, start, export), merge, load = examples[0].parts, examples[1], examples[2]
+    machine.serve()
+    client = Client(machine)
+    client.tool("topics --create --topic orders --partitions 3")
+    send = "klamm console-producer --topic orders --property parse.key=true --property key.separator=:"
+    resume = "console-consumer --topic orders --group billing --from-beginning --max-messages"
+    machine.run(send, "alice:apples\nalice:pears\n")
+    assert client.tool(f"{resume} 1").startswith("apples")
+    machine.environment["ID"] = re.findall(r"Its id is (\w+)", machine.run("klamm backup backups"))[0]
+    client.tool("topics --delete --topic orders")
+    machine.run(send, "alice:plums\n")
+    machine.run(restore)
+    machine.serve(start)
+    for step in (export, merge, load):
+        machine.run(step)
+    assert client.consume("orders") == ["apples", "pears", "plums"]
+    assert client.tool(f"{resume} 2").startswith("pears\nplums")
+
+
+@runs("backup/release")
+def test_expired_records_are_held_until_their_release(machine: Machine, examples: list[Example]) -> None:
+    broker, client = machine.serve("klamm --override log.initial.task.delay.ms=3600000"), Client(machine)
+    client.tool("topics --create --topic orders --config retention.ms=1")
+    client.produce("orders", "apples")
+    machine.run("klamm backup backups")
+    broker.kill()
+    start = machine.run("klamm restore backups --data-dir restored").strip().splitlines()[-1]
+    machine.serve(f"{start} --override log.initial.task.delay.ms=0 --override log.retention.check.interval.ms=50")
+    assert "Retention is on hold" in machine.attempt("klamm doctor").stdout
+    assert client.consume("orders") == ["apples"]
+    machine.run(examples[0])
+    until("the deletion", lambda: "orders:0:1" in client.tool("get-offsets --topic orders --time earliest"))
+
+
+@runs("backups/copy")
 def test_copy_of_a_stopped_node(machine: Machine, examples: list[Example]) -> None:
     save, restore = examples[0].parts
     broker = machine.serve()
