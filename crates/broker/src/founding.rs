@@ -20,7 +20,7 @@ pub(super) async fn guard(settings: Settings, clock: &Clock) -> Result<Settings,
         let fix = format!(
             "in production, set {KEY}=false, so that a missing volume does not become an empty cluster"
         );
-        klamm_base::info!(fix, "the data directory is empty, so this node may found a new cluster");
+        klamm_base::warn!(fix, "the data directory is empty, so this node may found a new cluster");
     }
     if config.is_enabled(KEY) || !config.roles().controller {
         return Ok(settings);
