@@ -115,7 +115,7 @@ def test_expired_records_are_held_until_their_release(machine: Machine, examples
     broker.kill()
     start = machine.run("klamm restore backups --data-dir restored").strip().splitlines()[-1]
     machine.serve(f"{start} --override log.initial.task.delay.ms=0 --override log.retention.check.interval.ms=50")
-    assert "Retention is on hold" in machine.attempt("klamm doctor").stdout
+    assert "Retention deletes nothing" in machine.attempt("klamm doctor").stdout
     assert client.consume("orders") == ["apples"]
     machine.run(examples[0])
     until("the deletion", lambda: "orders:0:1" in client.tool("get-offsets --topic orders --time earliest"))

@@ -78,7 +78,7 @@ mod tests {
     fn only_patterns_that_nobody_has_confirmed_or_denied_count() {
         let mut acls = Acls::default();
         let mut add = |text, permission, host: &str| {
-            for parts in Grant::parse(text).unwrap().acls() {
+            for parts in Grant::parse(text).expect("a valid rule").acls() {
                 acls.add(Arc::new(AclParts { permission, host: host.to_owned(), ..parts }.into()));
             }
         };
