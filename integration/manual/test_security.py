@@ -85,10 +85,10 @@ def compare(machine: Machine, example: Example, *variable: str) -> None:
 
 @runs(
     *(f"security/{name}" for name in ("one-line", "log", "client", "create")),
-    *(f"security/{name}" for name in ("refused", "denied", "grant", "password")),
+    *(f"security/{name}" for name in ("refused", "denied", "grant", "password", "reader")),
 )
 def test_one_line(machine: Machine, examples: list[Example]) -> None:
-    lines, log, client, create, refused, denied, grant, password = examples
+    lines, log, client, create, refused, denied, grant, password, reader = examples
     tls, user, everything = lines.parts
     broker = machine.serve(tls)
     Client(machine, options=f"{TRUST} -X security.protocol=SSL").round_trip()
@@ -118,6 +118,10 @@ def test_one_line(machine: Machine, examples: list[Example]) -> None:
     machine.run(refused.parts[0])
     compare(machine, password)
     assert Client(machine, options=f"{TRUST} {login('alice', 'secret3')}").brokers()
+    machine.run(reader)
+    carol = Client(machine, options=f"{TRUST} {login('carol', 'secret4')}")
+    assert machine.run(carol.kcat("-G reports -o beginning -c 1 -q orders-eu")) == "apples\n"
+    assert carol.is_refused("authorization failed", "orders-eu")
 
 
 @pytest.mark.parametrize(
