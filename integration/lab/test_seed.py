@@ -376,6 +376,15 @@ def test_offsets_are_committed_only_with_their_records(kafka: Kafka, tmp_path: P
     assert committed(kafka, "g", "t", 0) == 1
 
 
+def test_records_that_are_added_to_a_dump_are_loaded_with_warnings(kafka: Kafka, tmp_path: Path) -> None:
+    seed(kafka, tmp_path, "topics: { t: { partitions: 2 } }").check_returncode()
+    output(kafka, "dump", tmp_path / "saved", "--topic", "t")
+    (tmp_path / "t.jsonl").write_text('{"partition":0,"key":"k"}\n{"partition":1,"key":"k"}\n{"key":"k","time":1}\n')
+    warnings = seed(kafka, tmp_path, (tmp_path / "saved/seed.yaml").read_text()).stderr
+    assert "partitioner disagrees" in warnings and "1 record(s) are older than its retention.ms" in warnings
+    assert sum(ends(kafka, "t")) == 3
+
+
 def test_subjects_of_the_cluster_give_warnings_and_stable_reruns(kafka: Kafka, tmp_path: Path) -> None:
     first = "{ schema: { type: record, name: R, fields: [{ name: id, type: int }] } }"
     second = "{ schema: { type: record, name: R, fields: [] } }"

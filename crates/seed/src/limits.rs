@@ -34,6 +34,8 @@ pub struct Limits {
     is_compressed: bool,
     before_ms: i64,
     after_ms: i64,
+    /// `None` if records do not expire, or the configuration does not say when.
+    retention_ms: Option<i64>,
     /// True if the broker replaces the timestamps of records.
     pub(super) uses_append_time: bool,
 }
@@ -62,8 +64,17 @@ impl Limits {
                 .is_some_and(|codec| !matches!(codec, "producer" | "uncompressed")),
             before_ms: text(BEFORE_MS).and_then(|text| text.parse().ok()).unwrap_or(i64::MAX),
             after_ms: text(AFTER_MS).and_then(|text| text.parse().ok()).unwrap_or(AFTER_MS_DEFAULT),
+            retention_ms: text("retention.ms")
+                .and_then(|text| text.parse().ok())
+                .filter(|ms| *ms >= 0 && text(POLICY).is_none_or(|policy| policy.contains("delete"))),
             uses_append_time: text(TIMESTAMP_TYPE) == Some("LogAppendTime"),
         }
+    }
+
+    pub(super) fn is_expired(&self, record: &Record, now_ms: TimestampMs) -> bool {
+        self.age_ms(record, now_ms)
+            .zip(self.retention_ms)
+            .is_some_and(|(age_ms, retention_ms)| age_ms > retention_ms)
     }
 
     /// Size up to which records are put into one batch. It leaves room for [`compressed_bound`].

@@ -53,6 +53,11 @@ struct Survey {
     has_records: bool,
     lacks_partition: bool,
     has_times: bool,
+    /// True if the partitioner places a key, and if the file puts one where the partitioner would not.
+    places_keys: bool,
+    has_other_partitioner: bool,
+    /// Number of records that are older than the topic's retention.
+    expired: u64,
     /// Warnings about the first key and the first value that ignore their schema.
     unused_schemas: [Option<String>; 2],
 }
@@ -117,6 +122,19 @@ impl<'a> TopicPlan<'a> {
         if plan.written.is_some() {
             survey.refusal.map_or(Ok(()), Err)?;
             warnings.extend(survey.unused_schemas.into_iter().flatten());
+            if survey.places_keys && survey.has_other_partitioner {
+                warnings.push(format!(
+                    "topic {name}: the partitioner disagrees with the partitions in the file, so a key may be in two \
+                     partitions. If its producers use librdkafka, set partitioner: crc32, delete the topic, and seed again"
+                ));
+            }
+            if survey.expired > 0 {
+                warnings.push(format!(
+                    "topic {name}: {} record(s) are older than its retention.ms, and may be deleted within minutes. To keep \
+                     them, raise it in the file, delete the topic, and seed again",
+                    survey.expired
+                ));
+            }
             if survey.has_times && plan.limits.uses_append_time {
                 warnings.push(format!(
                     "topic {name} has LogAppendTime, which replaces the times of the file: to keep them, set \
@@ -150,6 +168,11 @@ impl<'a> TopicPlan<'a> {
                     .unused_schema(side, &record)
                     .map(|text| source.at(line, text).to_string());
             }
+            let by_key = placer.by_key(&record);
+            survey.places_keys |= by_key.is_some() && record.partition.is_none();
+            survey.has_other_partitioner |=
+                by_key.zip(record.partition).is_some_and(|(one, other)| one != other);
+            survey.expired += u64::from(self.limits.is_expired(&record, self.now_ms));
             survey.has_records = true;
             survey.lacks_partition |= placed.is_err();
             survey.has_times |= record.timestamp.is_some();

@@ -44,26 +44,33 @@ impl Placer {
         Self { partitioner, partitions: partitions.max(1), next: 0 }
     }
 
-    pub(super) fn place(&mut self, record: &Record) -> Result<i32, String> {
-        let count = self.partitions;
-        Ok(match (record.partition, record.key.as_deref(), self.partitioner) {
-            (Some(partition), ..) if (0..count).contains(&partition) => partition,
-            (Some(partition), ..) => {
-                return Err(format!("the topic has no partition {partition}: expected 0 to {}", count - 1));
-            }
-            (None, Some(key), Partitioner::Murmur2) => partition_for_key(key, count),
+    /// Returns the partition that the partitioner gives the record's key, if it has one.
+    pub(super) fn by_key(&self, record: &Record) -> Option<i32> {
+        let key = record.key.as_deref()?;
+        match self.partitioner {
+            Partitioner::Murmur2 => Some(partition_for_key(key, self.partitions)),
             // librdkafka treats an empty key as none.
-            (None, Some(key), Partitioner::Crc32) if !key.is_empty() => {
+            Partitioner::Crc32 => (!key.is_empty()).then(|| {
                 let mut crc = flate2::Crc::new();
                 crc.update(key);
-                (crc.sum() % count.unsigned_abs()).cast_signed()
+                (crc.sum() % self.partitions.unsigned_abs()).cast_signed()
+            }),
+        }
+    }
+
+    pub(super) fn place(&mut self, record: &Record) -> Result<i32, String> {
+        let count = self.partitions;
+        match record.partition.or_else(|| self.by_key(record)) {
+            Some(partition) if (0..count).contains(&partition) => Ok(partition),
+            Some(partition) => {
+                Err(format!("the topic has no partition {partition}: expected 0 to {}", count - 1))
             }
-            (None, ..) => {
+            None => {
                 let partition = self.next;
                 self.next = (partition + 1) % count;
-                partition
+                Ok(partition)
             }
-        })
+        }
     }
 }
 

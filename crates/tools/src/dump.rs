@@ -106,6 +106,11 @@ async fn dump(
     file: &Path,
 ) -> Result<u64, Failure> {
     let acls = acls_text(cluster).await?;
+    if pattern.is_some() && !acls.is_empty() {
+        warn(
+            "the dump has the ACLs of all topics, and a seed creates them: to leave them out, remove them from seed.yaml",
+        );
+    }
     // Before the commits, which must not be those of a topic's predecessor.
     let listed = cluster.topics(None).await?;
     let commits = commits(cluster).await?;
@@ -118,7 +123,7 @@ async fn dump(
         if is_shown(&name, pattern, true) && name != "__remote_log_metadata" {
             check(topic.error_code, None)?;
             if name != SCHEMAS_TOPIC {
-                topics += &dumper.write_topic(&name, topic.topic_id).await?;
+                topics += &dumper.write_topic(&name, topic.topic_id, pattern.is_some()).await?;
             }
         }
     }
@@ -128,7 +133,7 @@ async fn dump(
         listed.find(|topic| topic.name.as_ref().is_some_and(|name| name.as_str() == SCHEMAS_TOPIC))
     {
         if is_shown(SCHEMAS_TOPIC, pattern, true) {
-            topics.insert_str(0, &dumper.write_topic(SCHEMAS_TOPIC, topic.topic_id).await?);
+            topics.insert_str(0, &dumper.write_topic(SCHEMAS_TOPIC, topic.topic_id, false).await?);
         } else {
             warn(&format!(
                 "the schemas are not in the dump: if its records need them, add {SCHEMAS_TOPIC} to --topic"
@@ -179,8 +184,9 @@ fn file_name(topic: &str, taken: &mut BTreeSet<String>) -> String {
 }
 
 impl Dumper<'_> {
-    /// Writes the records of a topic, and returns its part of the YAML file.
-    async fn write_topic(&mut self, name: &str, id: Uuid) -> Result<String, Failure> {
+    /// Writes the records of a topic, and returns its part of the YAML file. A selected topic gets its file even
+    /// if it is empty, so that records which are appended to that are not ignored.
+    async fn write_topic(&mut self, name: &str, id: Uuid, is_selected: bool) -> Result<String, Failure> {
         // The name becomes part of a path.
         if let Some(problem) = invalid_topic_name(name) {
             return Err(Failure::Failed(problem));
@@ -224,6 +230,9 @@ impl Dumper<'_> {
         let mut text = format!("  {}:\n    partitions: {}\n", json_string(name), extents.len());
         text += &config_text("config", &config);
         text += &config_text("load_config", &load_config);
+        if file.is_none() && is_selected {
+            file = Some(BufWriter::new(File::create_new(self.directory.join(&file_name))?));
+        }
         if let Some(writer) = file {
             writer.into_inner().map_err(io::IntoInnerError::into_error)?.sync_all()?;
             text += &format!("    records: {}\n", json_string(&file_name));
