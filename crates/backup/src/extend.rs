@@ -8,19 +8,20 @@ use std::sync::Arc;
 
 use crate::bucket::Remote;
 use crate::error::{Result, failed};
-use crate::founding::{drop_logs, put_topic};
+use crate::founding::{drop_logs, put_topic, set_for_cluster};
 use crate::offloaded::show;
 use crate::outcome::Backed;
 use crate::pace::Pace;
 use crate::repair::{Logs, PartitionKey, Repairs};
 use crate::report::Restored;
-use crate::retention::Oldest;
+use crate::retention::FirstSegments;
 use crate::tiered::{Tiered, find_logs};
-use klamm_base::types::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
+use klamm_base::types::{LeaderEpoch, Offset, TimestampMs, TopicPartition, parse_kafka_id};
 use klamm_log::{LogManager, Reason, TierState};
 use klamm_metadata::Image;
 use klamm_metadata::image::may_be_tiered;
 use klamm_remote::TOPIC as REMOTE_TOPIC;
+use klamm_remote::snapshot::DELETED_TOPIC;
 
 /// What a restore takes from tiered storage.
 #[derive(Debug, Default)]
@@ -29,8 +30,7 @@ pub(crate) struct Extension {
     pub taken_ms: TimestampMs,
     /// Partitions whose logs are those of the bucket.
     pub tiered: BTreeMap<PartitionKey, Tiered>,
-    /// First segments of the logs that begin in the bucket.
-    pub oldest: BTreeMap<PartitionKey, Oldest>,
+    pub oldest: FirstSegments,
     /// Problems of the tiered partitions that stay as in the backup.
     pub notes: BTreeMap<PartitionKey, String>,
     /// Tiered topics that were deleted and created again after the backup, and replace the backup's.
@@ -93,22 +93,30 @@ pub(crate) fn replace_logs_from_tier(
             replaced.push(Arc::clone(&old.name));
         }
     }
-    let backup_ms = backed.as_ref().map_or(0, |backed| backed.manifest.created_ms());
-    let (found, unknown) =
+    let backup_ms = backed.as_ref().map(|backed| backed.manifest.created_ms());
+    let (found, mut unknown) =
         find_logs(remote.bucket, image, &remote.state, (logs, backup_ms), remote.runtime, pace)?;
+    for (id, (name, partitions)) in &remote.state.deleted {
+        if let Some(topic_id) = parse_kafka_id(id).filter(|id| image.topics.by_id(*id).is_none()) {
+            unknown.remove(&topic_id);
+            set_for_cluster(image, &format!("{DELETED_TOPIC}{id}"), Some(&format!("{name} {partitions}")))?;
+        }
+    }
+    let unknown = unknown.into_values().collect();
     let is_empty =
         |name: &str| may_be_tiered(name) && !image.is_tiered(name) && of_backup.topics.get(name).is_none();
     let empty = image.topics.iter().map(|topic| &topic.name).filter(|name| is_empty(name)).cloned().collect();
     let mut extension =
         Extension { taken_ms: remote.state.taken_ms, replaced, empty, unknown, ..Extension::default() };
     for (key, mut tiered) in found {
+        let name = format!("{}-{}", tiered.topic, key.1);
         let is_kept = kept.iter().any(|name| **name == *tiered.topic);
         if let Some(log) = logs.get(&key) {
             let (state, start) = (log.tier_state(), tiered.start.log_start);
             let choice = choose(&state, &tiered);
             if choice != Choice::Bucket || is_kept {
                 log.expire_before(deleted_end(choice, &state, &tiered), state.generation);
-                extension.oldest.extend(tiered.oldest_of_backup.map(|oldest| (key, oldest)));
+                extension.oldest.extend(tiered.oldest_of_backup.map(|oldest| (name, oldest)));
                 extension.notes.extend(
                     note(choice, &state, &tiered).map(|note| (key, format!("{}: {note}", log.name()))),
                 );
@@ -129,7 +137,7 @@ pub(crate) fn replace_logs_from_tier(
             log.restart_after_remote(&tiered.start)?;
             logs.insert(key, log);
         }
-        extension.oldest.extend(tiered.oldest.map(|oldest| (key, oldest)));
+        extension.oldest.extend(tiered.oldest.map(|oldest| (name, oldest)));
         extension.tiered.insert(key, tiered);
     }
     backed.iter_mut().for_each(|backed| extension.amend(image, logs, &mut backed.partitions));

@@ -17,7 +17,7 @@ use crate::repair::{Logs, PartitionKey, Repairs, Reset, commit_all, logs_of};
 use crate::target::STAGING;
 use klamm_base::error::StorageError;
 use klamm_base::process::private;
-use klamm_base::types::{NodeId, Offset, kafka_id, random_kafka_id};
+use klamm_base::types::{NodeId, Offset, TimestampMs, kafka_id, random_kafka_id};
 use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
 use klamm_config::dynamic::LINEAGE;
@@ -105,9 +105,9 @@ pub(crate) fn set_for_cluster(image: &mut Image, name: &str, value: Option<&str>
 }
 
 /// Records that the cluster is a new copy of this backup.
-pub(crate) fn extend_lineage(image: &mut Image, from: String) -> Result<()> {
+pub(crate) fn extend_lineage(image: &mut Image, from: String, at_ms: TimestampMs) -> Result<()> {
     let mut lineage = Lineage::of(image);
-    lineage.0.push(Restore { id: rand::random(), from });
+    lineage.0.push(Restore { id: rand::random(), from, at_ms });
     set_for_cluster(image, LINEAGE, Some(&serde_json::json!(lineage).to_string()))
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use indicatif::HumanBytes;
 
 use crate::error::{BackupError, Result, failed};
+use crate::lineage::Lineage;
 use crate::manifest::FILES;
 use crate::offloaded::{Access, Tier};
 use crate::pace::Pace;
@@ -38,17 +39,22 @@ pub(crate) fn list(repository: &Repository, access: Access<'_>) -> Result<Table>
         if tier.is_none() && (access.url.is_some() || !manifest.offloaded.is_empty()) {
             tier = Some(Tier::open(access, &manifest, &repository.runtime)?);
         }
-        let missing = tier.as_mut().map_or(Ok(Vec::new()), |tier| tier.missing(&manifest));
+        let missing = tier.as_mut().map_or(Ok(Ok(Vec::new())), |tier| tier.missing(&manifest))?;
         let Verdict { state, lacks, .. } = Verdict::of(&manifest, &sizes, &missing);
         if !lacks.is_empty() && noted.insert(state.name()) {
             table.notes += &format!("Backup {id}: {lacks}");
+        }
+        if access.url.is_some() && manifest.files().all(|file| !file.is_checked) && noted.insert("unchecked")
+        {
+            table.notes +=
+                &format!("Backup {id} is of an earlier release: only --verify checks its tiered records.\n");
         }
         let nodes = klamm_command::join(manifest.nodes.iter().map(|node| node.id), ",");
         let (size, writer) = (HumanBytes(manifest.bytes()).to_string(), manifest.writer.lineage.to_string());
         writers.insert(writer.clone());
         table.rows.push(vec![id.to_owned(), manifest.created, state.name().to_owned(), nodes, size, writer]);
     }
-    if writers.len() > 1 {
+    if writers.iter().any(|writer| *writer != Lineage::default().to_string()) {
         table.columns.splice(COLUMNS.len() - 1.., [("SIZE", 4), ("CLUSTER", 0)]);
     }
     table.rows.reverse();
@@ -68,7 +74,7 @@ pub(crate) fn verify(
         (repository.newer_than(&manifest)?, manifest.is_incomplete || manifest.format == 1);
     let mut tier = Tier::open(access, &manifest, &repository.runtime)?;
     source::verify_and_mark_corrupt(repository, &mut manifest, pace)?;
-    let verdict = Verdict::of(&manifest, &repository.sizes(&manifest)?, &tier.missing(&manifest));
+    let verdict = Verdict::of(&manifest, &repository.sizes(&manifest)?, &tier.missing(&manifest)?);
     let newer = newer.last().filter(|_| id.is_none());
     let newer = newer
         .map(|id| format!("Warning: the newer backups up to {id} are INCOMPLETE. Verify one with --id.\n"));

@@ -6,8 +6,13 @@
 
 use serde::{Deserialize, Serialize};
 
+use klamm_base::types::TimestampMs;
 use klamm_config::dynamic::LINEAGE;
 use klamm_metadata::{ConfigResource, Image};
+
+/// Time after a restore for which the copy keeps the original's last backup. The original may be running, and not have
+/// made its next one yet.
+const PROBATION_MS: i64 = 7 * 24 * 3_600_000;
 
 /// The restores from which a cluster descends, the first one first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,6 +23,7 @@ pub(crate) struct Restore {
     pub id: u32,
     /// Id of the backup, or the one that a backup at the time of the source would have.
     pub from: String,
+    pub at_ms: TimestampMs,
 }
 
 impl Lineage {
@@ -36,7 +42,7 @@ impl Lineage {
 impl std::fmt::Display for Lineage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.0.last() {
-            Some(Restore { id, from }) => write!(f, "copy {id:08x} of {from}"),
+            Some(Restore { id, .. }) => write!(f, "copy {id:08x}"),
             None => f.write_str("the original"),
         }
     }
@@ -49,6 +55,14 @@ pub(crate) struct Writer {
     /// Newest backup of the other side of an undecided fork.
     pub rival: Option<String>,
     pub has_taken_over: bool,
+}
+
+impl Writer {
+    /// True if this cluster must not prune the newest complete backup of another.
+    pub fn is_on_probation(&self, now_ms: TimestampMs) -> bool {
+        !self.has_taken_over
+            && self.lineage.0.last().is_some_and(|last| now_ms.saturating_sub(last.at_ms) < PROBATION_MS)
+    }
 }
 
 /// Admits a cluster to a series with this newest backup. `takeover` names a backup, so that a copied job cannot repeat it.
@@ -90,7 +104,7 @@ mod tests {
     fn series(runs: &str) -> String {
         let mut newest = ("0".to_owned(), Writer::default());
         let run = |(number, name): (usize, char)| {
-            let restore = Restore { id: name.to_ascii_lowercase().into(), from: "0".to_owned() };
+            let restore = Restore { id: name.to_ascii_lowercase().into(), from: "0".to_owned(), at_ms: 0 };
             let lineage = Lineage(Vec::from_iter((!"oO".contains(name)).then_some(restore)));
             let rival = newest.1.rival.as_deref().filter(|_| newest.1.lineage == lineage);
             let takeover = name.is_uppercase().then_some(rival.unwrap_or(&newest.0));

@@ -68,6 +68,7 @@ pub(crate) type Missing = std::result::Result<Vec<Vec<Range<Offset>>>, String>;
 pub(crate) struct Tier<'a> {
     runtime: &'a Handle,
     bucket: std::result::Result<Bucket, String>,
+    is_named: bool,
     /// The backups of a series mostly need the same segments.
     listed: HashMap<TopicIdPartition, Vec<Found>>,
 }
@@ -88,22 +89,17 @@ impl<'a> Tier<'a> {
                 return failed("the backup does not record where it is".to_owned());
             };
             let location = Location::parse(url).map_err(|error| BackupError::Failed(error.0))?;
-            let bucket = open_bucket(&location.with_instance_credentials(access.instance_credentials))?;
-            let is_claimed = runtime.block_on(bucket.is_claimed())?;
-            if is_claimed {
-                Ok(bucket)
-            } else {
-                failed(format!("{url} is not the tiered storage of a cluster"))
-            }
+            open_bucket(&location.with_instance_credentials(access.instance_credentials))
         };
         let bucket = if access.url.is_some() { Ok(open()?) } else { open() };
         let bucket = bucket.map_err(|error| {
             format!("It was not checked ({error}): name it with klamm backup --verify --remote")
         });
-        Ok(Self { runtime, bucket, listed: HashMap::new() })
+        Ok(Self { runtime, bucket, is_named: access.url.is_some(), listed: HashMap::new() })
     }
 
-    pub fn missing(&mut self, manifest: &Manifest) -> Missing {
+    /// After one failure it sends no further requests, each of which could take half a minute.
+    pub fn missing(&mut self, manifest: &Manifest) -> Result<Missing> {
         let of_log = |log: &Offloaded| {
             let topic_id = parse_kafka_id(&log.topic_id).unwrap_or_default();
             let key = TopicIdPartition { topic_id, partition: log.partition };
@@ -117,6 +113,12 @@ impl<'a> Tier<'a> {
                 }
             }))
         };
-        manifest.offloaded.iter().map(of_log).collect()
+        let missing: Missing = manifest.offloaded.iter().map(of_log).collect();
+        match &missing {
+            Err(reason) if self.is_named => return failed(format!("--remote: {reason}")),
+            Err(reason) => self.bucket = Err(reason.clone()),
+            Ok(_) => {}
+        }
+        Ok(missing)
     }
 }

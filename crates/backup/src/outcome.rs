@@ -175,6 +175,14 @@ fn print_backup(
     let nodes = join(nodes.iter().map(|node| node.id), ", ");
     let checked = if verdict.state == State::Damaged { "It is DAMAGED" } else { "All checksums match" };
     writeln!(output, "Backup of cluster {cluster_id} at {created}, with node(s) {nodes}. {checked}.")?;
+    if manifest.writer.is_on_probation(manifest.created_ms()) {
+        writeln!(
+            output,
+            "A restored cluster has made this backup ({}). If that was only a trial, find the original's last \
+             backup with klamm backup --list, and restore it with --id.",
+            manifest.writer.lineage
+        )?;
+    }
     report::print(output, partitions)?;
     write!(output, "{}", verdict.lacks)?;
     let Some(newest) = newer.last() else { return Ok(()) };

@@ -23,6 +23,7 @@ use crate::verdict::{State, Verdict};
 use crate::{defaults, extend, merge, retention, room};
 use klamm_base::clock::Clock;
 use klamm_base::process::temporary::Temporary;
+use klamm_config::dynamic::FIRST_BACKUP_ATTEMPT;
 use klamm_metadata::Image;
 use klamm_metadata::recover::Recovery;
 use klamm_remote::TOPIC as REMOTE_TOPIC;
@@ -113,11 +114,15 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
     let first_bytes = backed.as_ref().map_or(0, |backed| backed.manifest.nodes[0].bytes());
     room::check(data, &leftovers, first_bytes.saturating_add(merged))?;
     let from = backed.as_ref().and_then(|backed| backed.manifest.id());
-    founding::extend_lineage(&mut image, from.unwrap_or_else(|| id_at(source_ms / 1_000)))?;
+    founding::extend_lineage(&mut image, from.unwrap_or_else(|| id_at(source_ms / 1_000)), now_ms)?;
+    // The first backup of an earlier release does not know of itself, and needs its segments preserved too.
+    if backed.is_some() && !image.has_backups() {
+        founding::set_for_cluster(&mut image, FIRST_BACKUP_ATTEMPT, Some(&source_ms.to_string()))?;
+    }
     let config = order.member.map(|member| member.config.clone()).unwrap_or_default();
     let defaults = backed.as_ref().map(|backed| &backed.manifest.nodes[0].topic_defaults);
     let defaults = defaults.or(remote.as_ref().map(|remote| &remote.defaults)).cloned().unwrap_or_default();
-    let oldest = |key| extension.as_ref()?.oldest.get(&key).copied();
+    let oldest = &extension.as_ref().map(|one| one.oldest.clone()).unwrap_or_default();
     let stored = Stored {
         defaults: defaults::restore(&mut image, &defaults, &config)?,
         expired: retention::hold_expired(&mut image, (identity.node_id, &config), &logs, oldest, now_ms)?,
@@ -130,6 +135,7 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
         drop((logs, opened));
         founding::found(store, &identity, &image, &repairs)?;
         founding::verify(target.staging(), &ends)?;
+        retention::prepare_first_start(target.staging(), oldest)?;
         pace.check()?;
         remote.iter().try_for_each(|remote| remote.take_over(&identity.cluster_id, &image))?;
         target.finish(pace)?;
@@ -140,23 +146,39 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
 /// Returns a backup with its largest node first, as the others' logs are copied twice.
 fn choose<'a>(repository: &'a Repository, id: Option<&str>) -> Result<(&'a Repository, Manifest)> {
     let mut manifest = repository.choose(id)?;
-    let ids = repository.ids()?;
-    if let Some(newest) = ids.last().filter(|_| id.is_none()) {
-        let writer = repository.manifest(newest)?.writer;
-        let foreign = manifest.id().filter(|id| !writer.lineage.includes(id, &manifest.writer.lineage));
-        if let Some(other) = writer.rival.filter(|rival| ids.contains(rival)).or(foreign) {
-            return failed(format!(
-                "{} has backups of two diverged copies of a cluster: {newest} is by {}, and {other} by {}. Choose the real \
-                 one's with --id",
-                repository.shown,
-                writer.lineage,
-                repository.manifest(&other)?.writer.lineage
-            ));
-        }
+    if id.is_none() {
+        check_default(repository, &manifest)?;
     }
     repository.check_files(&manifest)?;
     manifest.nodes.sort_by_key(|node| std::cmp::Reverse(node.bytes()));
     Ok((repository, manifest))
+}
+
+/// Refuses to choose a backup if another may be the right one.
+fn check_default(repository: &Repository, manifest: &Manifest) -> Result<()> {
+    let (ids, shown) = (repository.ids()?, &repository.shown);
+    let Some((newest, chosen)) = ids.last().zip(manifest.id()) else { return Ok(()) };
+    let writer = repository.manifest(newest)?.writer;
+    let foreign = Some(&chosen).filter(|id| !writer.lineage.includes(id, &manifest.writer.lineage));
+    if let Some(other) = writer.rival.as_ref().filter(|rival| ids.contains(rival)).or(foreign) {
+        return failed(format!(
+            "{shown} has backups of two diverged copies of a cluster: {newest} is by {}, and {other} by {}. Choose the real \
+             one's with --id",
+            writer.lineage,
+            repository.manifest(other)?.writer.lineage
+        ));
+    }
+    let sizes = repository.sizes(manifest)?;
+    let is_complete =
+        |id: &&String| repository.manifest(id).is_ok_and(|one| State::of(&one, &sizes) == State::Complete);
+    if State::of(manifest, &sizes) == State::Damaged
+        && let Some(older) = ids.iter().rfind(is_complete)
+    {
+        return failed(format!(
+            "the backup is damaged: {chosen} in {shown}. Restore the newest complete one with --id {older}"
+        ));
+    }
+    Ok(())
 }
 
 /// Checks the disk space before anything is copied. Returns a directory in TMPDIR.
@@ -203,7 +225,7 @@ fn open_backup(
     let missing = match order.bucket {
         // The bucket's part of the report has them.
         Some(_) => Ok(Vec::new()),
-        None => Tier::open(access, &manifest, &repository.runtime)?.missing(&manifest),
+        None => Tier::open(access, &manifest, &repository.runtime)?.missing(&manifest)?,
     };
     for (log, _) in
         manifest.offloaded.iter().zip(missing.iter().flatten()).filter(|(_, gaps)| !gaps.is_empty())

@@ -2,21 +2,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
+use std::path::Path;
 
-use crate::error::Result;
+use serde::{Deserialize, Serialize};
+
+use crate::error::{BackupError, Result, at};
 use crate::founding::set_for_cluster;
-use crate::repair::{Logs, PartitionKey};
+use crate::layout::{self, OLDEST};
+use crate::repair::{Logs, logs_of};
+use klamm_base::process::private;
 use klamm_base::types::{NodeId, TimestampMs};
+use klamm_config::cluster::Controllers;
 use klamm_config::dynamic::{RELEASE_RETENTION, RETENTION_HOLD};
 use klamm_config::{BrokerConfig, TopicConfig};
-use klamm_metadata::recover::{ShortList, broker_config};
-use klamm_metadata::{ConfigResource, Image};
+use klamm_metadata::recover::{Recovery, ShortList, broker_config};
+use klamm_metadata::{ConfigResource, Image, snapshot};
+use klamm_quorum::offline::OfflineLog;
 
 /// A longer list does not fit into a metadata record, and becomes `*`.
 const LIST_BYTES_MAX: usize = 32_000;
 
 /// First segment of a partition.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Oldest {
     /// Its largest timestamp.
     pub timestamp_ms: TimestampMs,
@@ -31,6 +38,49 @@ impl Oldest {
             config.retention_ms >= 0 && now_ms.saturating_sub(self.timestamp_ms) > config.retention_ms;
         config.deletes() && (is_old || sizes.is_some_and(|(bytes, limit)| bytes >= limit))
     }
+}
+
+/// Of the logs that begin in tiered storage, by their names.
+pub(crate) type FirstSegments = BTreeMap<String, Oldest>;
+
+/// Asks the first start of a restored directory to call [`hold_expired`] again.
+pub(crate) fn prepare_first_start(data: &Path, remote: &FirstSegments) -> Result<()> {
+    private::replace_file(&data.join(OLDEST), serde_json::json!(remote).to_string().as_bytes())
+        .map_err(at(data))
+}
+
+/// Extends the hold before a restored node first starts. That may be days later, and with another configuration.
+///
+/// # Errors
+/// If the directory cannot be read or written.
+pub fn hold_at_first_start(data: &Path, config: &BrokerConfig, now_ms: TimestampMs) -> Result<()> {
+    let file = data.join(OLDEST);
+    if !file.exists() {
+        return Ok(());
+    }
+    // Without its segments, a tiered log counts as expired.
+    let remote = serde_json::from_slice(&std::fs::read(&file).map_err(at(&file))?).unwrap_or_default();
+    let opened = Recovery::examine(data, &Controllers::ThisNode)?;
+    let (mut image, store) = (opened.original_image().clone(), opened.logs().store().clone());
+    let logs = logs_of(&image, opened.logs());
+    let expired = hold_expired(&mut image, (store.properties().node_id, config), &logs, &remote, now_ms)?;
+    drop((logs, opened));
+    store.close()?;
+    drop(store);
+    if !expired.is_empty() {
+        let values = snapshot::values(&image).map_err(|problem| BackupError::Failed(problem.to_string()))?;
+        let log = OfflineLog::open(data)?;
+        if log.amend_start(values.into_iter())? {
+            let (partitions, release) = (ShortList(&expired).to_string(), RELEASE_RETENTION);
+            klamm_base::warn!(
+                partitions,
+                release,
+                "retention is on hold, as it would delete restored records"
+            );
+        }
+        log.logs().store().close()?;
+    }
+    layout::remove(&file).map_err(at(&file))
 }
 
 /// Reports the hold of these partitions, if there are any.
@@ -49,12 +99,11 @@ pub(crate) fn warn(output: &mut (dyn Write + Send), expired: &[String]) -> io::R
 }
 
 /// Holds the topics in which a node with this configuration would delete records at `now_ms`, and names the partitions.
-/// `remote` returns the first segment of a log that begins in tiered storage.
 pub(crate) fn hold_expired(
     image: &mut Image,
     (node, config): (NodeId, &BrokerConfig),
     logs: &Logs,
-    remote: impl Fn(PartitionKey) -> Option<Oldest>,
+    remote: &FirstSegments,
     now_ms: TimestampMs,
 ) -> Result<Vec<String>> {
     let local = |key| {
@@ -67,7 +116,6 @@ pub(crate) fn hold_expired(
         let timestamp_ms = segments.next()?.largest_timestamp;
         Some(Oldest { timestamp_ms, later_bytes: Some(segments.map(|one| one.bytes).sum()) })
     };
-    let oldest = |key| remote(key).or_else(|| local(key));
     let none = BTreeMap::new();
     let stored = |resource: ConfigResource| image.config(&resource).map_or(&none, |values| &**values);
     let broker = broker_config(image, config, node);
@@ -75,8 +123,14 @@ pub(crate) fn hold_expired(
     for topic in image.topics.iter() {
         let config = TopicConfig::resolve(stored(ConfigResource::topic(&*topic.name)), &broker);
         for (number, _) in topic.partitions() {
-            if oldest((topic.id, number)).is_some_and(|first| first.is_expired(&config, now_ms)) {
-                names.push(format!("{}-{number}", topic.name));
+            let name = format!("{}-{number}", topic.name);
+            if remote
+                .get(&name)
+                .copied()
+                .or_else(|| local((topic.id, number)))
+                .is_some_and(|first| first.is_expired(&config, now_ms))
+            {
+                names.push(name);
                 held.insert(&topic.name);
             }
         }

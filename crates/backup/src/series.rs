@@ -48,6 +48,8 @@ pub(crate) struct Contents {
     pub nodes: BTreeSet<NodeId>,
     identities: BTreeSet<String>,
     newest: Option<(String, Writer)>,
+    /// Ids of the data directories that it has copied.
+    directories: BTreeSet<String>,
     published: Known,
     /// Files of interrupted runs.
     uploaded: Known,
@@ -75,6 +77,10 @@ impl Contents {
             if contents.newest.is_none() {
                 writer.rival.take_if(|rival| !ids.contains(rival));
                 (contents.identities, contents.newest) = (identities, Some((id.clone(), writer)));
+                let origins =
+                    nodes.iter().flat_map(|node| &node.files).filter_map(|file| file.origin.as_ref());
+                contents.directories =
+                    origins.filter_map(|origin| Some(origin.split_once(' ')?.0.to_owned())).collect();
                 contents.nodes = nodes.iter().map(|node| node.id).collect();
             }
             let files = nodes.into_iter().filter(|node| wanted.remove(&node.id)).flat_map(|node| node.files);
@@ -96,7 +102,14 @@ impl Contents {
             || new.identities.is_empty()
             || !self.identities.is_disjoint(&new.identities)
         {
-            let newest = self.newest.as_ref().map(|(id, writer)| (id.as_str(), writer));
+            let mut newest = self.newest.clone();
+            // The command of an earlier release records no lineage. A restore gives its directory a new id.
+            if let Some((_, writer)) =
+                newest.as_mut().filter(|_| !self.directories.is_disjoint(&new.identities))
+            {
+                writer.lineage.clone_from(&new.writer.lineage);
+            }
+            let newest = newest.as_ref().map(|(id, writer)| (id.as_str(), writer));
             return lineage::admit(&new.writer.lineage, newest, takeover)
                 .or_else(|refusal| failed(format!("{}: {refusal}", repository.shown)));
         }
@@ -233,8 +246,9 @@ impl<'a> Run<'a> {
         let sizes = repository.list(FILES)?;
         let (mut used, mut expired) = (HashSet::<String>::new(), Vec::new());
         let (mut intact, mut damaged, mut has_complete) = (0, 0, false);
+        let mut spares_original = writer.is_on_probation(manifest::second_of(&self.id).unwrap_or(0) * 1_000);
         for id in repository.ids()?.into_iter().rev() {
-            if intact >= keep && has_complete && writer.rival.is_none() {
+            if intact >= keep && has_complete && !spares_original && writer.rival.is_none() {
                 expired.push(id);
                 continue;
             }
@@ -249,7 +263,11 @@ impl<'a> Run<'a> {
                 }
                 state @ (State::Complete | State::Incomplete) => {
                     intact += 1;
-                    state == State::Complete && !std::mem::replace(&mut has_complete, true) || intact <= keep
+                    let is_complete = state == State::Complete;
+                    let is_spared = is_complete
+                        && manifest.writer.lineage != writer.lineage
+                        && std::mem::take(&mut spares_original);
+                    is_complete && !std::mem::replace(&mut has_complete, true) || is_spared || intact <= keep
                 }
             };
             if is_kept {

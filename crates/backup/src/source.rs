@@ -194,12 +194,13 @@ fn verify_node(repository: &Repository, cluster_id: &str, node: &mut Node, pace:
         .and_then(|opened| Ok((scrub(node, &opened, pace)?, Census::of_checkpoint(node, &opened)?)));
     match &examined {
         Ok((true, _)) => suspect.clear(),
-        Err(BackupError::Interrupted | BackupError::Storage(StorageError::Write(_))) => {
-            return examined.map(|(_, census)| census);
-        }
+        Ok((false, _)) | Err(BackupError::Storage(_) | BackupError::Failed(_)) if !suspect.is_empty() => {}
         // No file stands out, so none is trusted.
-        Ok((false, _)) | Err(_) if suspect.is_empty() => suspect.extend(&node.files),
-        Ok((false, _)) | Err(_) => {}
+        Ok((false, _)) | Err(BackupError::Storage(StorageError::Damaged(_)) | BackupError::Failed(_)) => {
+            suspect.extend(&node.files)
+        }
+        // This machine has a problem.
+        Err(_) => return examined.map(|(_, census)| census),
     }
     let advice = mark(&suspect);
     let (_, census) = examined.map_err(|error| {

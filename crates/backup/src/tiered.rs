@@ -38,14 +38,14 @@ pub(crate) struct Tiered {
 }
 
 /// Logs of the tiered partitions, and the topics of the segments that are left over.
-type TieredLogs = (BTreeMap<PartitionKey, Tiered>, BTreeSet<Arc<str>>);
+type TieredLogs = (BTreeMap<PartitionKey, Tiered>, BTreeMap<uuid::Uuid, Arc<str>>);
 
 /// With the logs of a backup and its time, segments that were deleted since then return as far as they are preserved.
 pub(crate) fn find_logs(
     bucket: &Bucket,
     image: &Image,
     state: &State,
-    (backup, backup_ms): (&Logs, TimestampMs),
+    (backup, backup_ms): (&Logs, Option<TimestampMs>),
     runtime: &Handle,
     pace: Pace<'_>,
 ) -> Result<TieredLogs> {
@@ -78,19 +78,19 @@ pub(crate) fn find_logs(
             let found = segments.remove(&(topic.id, number)).unwrap_or_default();
             let log = backup.get(&(topic.id, number));
             let (own, rewound) = (log.map(|log| log.tier_state()), &mut Vec::new());
-            match &own {
+            match (&own, backup_ms) {
                 // The topic was deleted after the backup, or created after the snapshot.
-                Some(own) if known.is_none() => {
+                (Some(own), Some(backup_ms)) if known.is_none() => {
                     (log_start, history.high_watermark) = (own.offsets.log_start, own.offsets.high_watermark);
                     (history.epochs, history.taken_ms) = (&own.epochs, backup_ms);
                 }
-                Some(own) => {
+                (own, Some(_)) => {
+                    let target = own.as_ref().map_or(0, |own| own.offsets.log_start);
                     let intact = self::segments(&found, Found::is_intact);
-                    (log_start, *rewound) =
-                        lineage::rewind(&intact, (log_start, history.epochs), own.offsets.log_start);
+                    (log_start, *rewound) = lineage::rewind(&intact, (log_start, history.epochs), target);
                     history.epochs = rewound;
                 }
-                None => {}
+                (_, None) => {}
             }
             let of_backup = log.and_then(|log| Offloaded::of(log)).map(|log| {
                 let segments = log.segments(&found);
@@ -98,12 +98,19 @@ pub(crate) fn find_logs(
                 (log.missing(&found), oldest(segments, start..log.offsets.end))
             });
             let (lacking, oldest_of_backup) = of_backup.unwrap_or_default();
-            let finding = find_log(bucket, &topic.name, found, log_start, history, own.is_some());
+            let finding = find_log(bucket, &topic.name, found, log_start, history, backup_ms.is_some());
             let tiered = runtime.block_on(finding).map_err(with_remedy)?;
             logs.insert((topic.id, number), Tiered { lacking, oldest_of_backup, ..tiered });
         }
     }
-    Ok((logs, segments.into_values().flatten().map(|found| found.segment.topic).collect()))
+    Ok((
+        logs,
+        segments
+            .into_values()
+            .flatten()
+            .map(|found| (found.segment.partition.topic_id, found.segment.topic))
+            .collect(),
+    ))
 }
 
 fn with_remedy(error: RemoteError) -> RemoteError {

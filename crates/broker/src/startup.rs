@@ -79,6 +79,8 @@ impl Prepared {
         let owner = match &settings.data {
             DataDirectory::Kept(path) => {
                 klamm_backup::complete_restore(path, &settings.controllers)?;
+                klamm_backup::hold_at_first_start(path, &settings.config, clock.now_ms())
+                    .map_err(|error| klamm_config::ConfigError(error.to_string()))?;
                 Store::owner(path)?
             }
             DataDirectory::Temporary(_) => None,

@@ -11,13 +11,14 @@ use tokio_util::task::AbortOnDropHandle;
 use super::copy::Attempt;
 use super::journal::Journal as _;
 use super::replica::{Round, abandoned, purge, retire};
+use super::snapshot::DELETED_TOPIC;
 use super::tier::key_of;
 use super::view::View;
 use super::{RemoteError, RemoteStorage};
 use klamm_base::clock::MonotonicClock as _;
-use klamm_base::types::{TimestampMs, TopicIdPartition};
+use klamm_base::types::{TimestampMs, TopicIdPartition, parse_kafka_id};
 use klamm_log::{Partition, Reason, RetentionClock};
-use klamm_metadata::Image;
+use klamm_metadata::{ConfigResource, Image};
 
 /// Shortest pause between two rounds, however often readers ask for one.
 const PAUSE_MS_MIN: i64 = 1_000;
@@ -49,6 +50,7 @@ impl RemoteStorage {
         // `None` while the partition's round runs.
         let mut attempts = HashMap::<TopicIdPartition, Option<Attempt>>::new();
         let mut unknown = Unknown::new();
+        self.track_inherited_deletions();
         loop {
             let config = self.host.metadata.broker_config();
             // The logs must have the configurations of this image, or a later change would not end the pause.
@@ -106,6 +108,25 @@ impl RemoteStorage {
                     Some((key, attempt)) = running.next() => drop(attempts.insert(key, Some(attempt))),
                 }
             }
+        }
+    }
+
+    /// Schedules the cleanup of the topics that were deleted shortly before a restore. The new journal lacks their segments.
+    fn track_inherited_deletions(&self) {
+        let image = self.host.metadata.image();
+        let values = image.config(&ConfigResource::cluster()).into_iter().flat_map(|values| values.iter());
+        let topics = values.filter_map(|(key, value)| {
+            let (name, count) = value.split_once(' ')?;
+            Some((
+                parse_kafka_id(key.strip_prefix(DELETED_TOPIC)?)?,
+                Arc::from(name),
+                count.parse::<i32>().ok()?,
+            ))
+        });
+        for (topic_id, name, count) in topics {
+            (0..count).for_each(|partition| {
+                self.tier.orphans.track(&name, TopicIdPartition { topic_id, partition })
+            });
         }
     }
 

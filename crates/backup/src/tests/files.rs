@@ -114,6 +114,17 @@ fn expired_records_are_held_until_they_are_released() {
 }
 
 #[test]
+fn the_first_start_holds_what_its_own_configuration_would_delete() {
+    let running = Running::with(&[("log.retention.hours", "-1")]);
+    assert!(!report_of(&running).contains("hold"));
+    let config =
+        klamm_config::BrokerConfig::from_static([("log.retention.hours".into(), "1".into())].into()).unwrap();
+    crate::hold_at_first_start(&running.path("restored"), &config, 3_602_000).unwrap();
+    let node = running.runtime.block_on(Node::start(&running.path("restored")));
+    assert!(node.logs.get(running.log.topic_id(), 0).unwrap().is_held());
+}
+
+#[test]
 fn a_lack_of_space_is_found_before_the_download() {
     let running = Running::new();
     let ask = |_, request| {

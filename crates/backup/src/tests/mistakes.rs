@@ -13,6 +13,9 @@ use crate::founding::extend_lineage;
 use crate::lineage::Lineage;
 use crate::manifest::{Checksum, Manifest};
 use crate::repository::manifest_name;
+use crate::wire::Request;
+use klamm_base::clock::Clock;
+use klamm_base::types::kafka_id;
 use klamm_config::cluster::Controllers;
 use klamm_metadata::Image;
 use klamm_metadata::recover::Recovery;
@@ -105,10 +108,21 @@ fn the_files_of_an_earlier_release_and_of_an_older_backup_are_reused() {
 /// Backs up as a cluster that was restored from the newest backup.
 fn copy_of(running: &Running) -> impl Fn(Terms<'_>) -> Result<String> {
     let mut image = Image::clone(&running.node.metadata.image());
-    extend_lineage(&mut image, running.repository().ids().unwrap().pop().unwrap()).unwrap();
+    extend_lineage(&mut image, running.repository().ids().unwrap().pop().unwrap(), Clock::system().now_ms())
+        .unwrap();
     let image = Arc::new(image);
     move |terms| {
-        let ask = |_, request| running.ask_with(Arc::clone(&image), request);
+        let ask = |_, request| {
+            let (answer, own) = (
+                running.ask_with(Arc::clone(&image), request)?,
+                kafka_id(running.store().properties().directory_id),
+            );
+            Ok(if request == Request::Begin {
+                String::from_utf8_lossy(&answer).replace(&own, "copy").into()
+            } else {
+                answer
+            })
+        };
         backup::run(&running.repository(), &alone(), terms, &ask, FREELY)
     }
 }
@@ -118,7 +132,9 @@ fn a_fork_loses_no_side_until_one_takes_over() {
     let running = Running::new();
     running.backup(FREELY).unwrap();
     let (trial, ids) = (copy_of(&running), || running.repository().ids().unwrap());
-    trial(keep(2)).unwrap();
+    let original = ids();
+    (0..2).for_each(|_| drop(trial(keep(1)).unwrap()));
+    assert!(ids().len() == 2 && ids().starts_with(&original));
     let rival = ids().pop().unwrap();
     assert!(running.backup_on(keep(1)).unwrap().contains(&format!("--take-over {rival}")));
     let before = contents(&running.path("backup"));

@@ -325,14 +325,6 @@ impl Bucket {
         Ok(objects)
     }
 
-    /// True if this is the tiered storage of some cluster.
-    ///
-    /// # Errors
-    /// The request fails.
-    pub async fn is_claimed(&self) -> Result<bool, RemoteError> {
-        Ok(self.head(OWNER).await?.is_some())
-    }
-
     /// Makes a cluster the owner. The previous one stops copying and deleting within seconds.
     ///
     /// # Errors

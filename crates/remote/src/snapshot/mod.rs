@@ -29,6 +29,8 @@ const CLUSTER: &str = "klamm/snapshot";
 const SCHEMAS: &str = "klamm/schemas";
 /// Object with the time of its last write, and the interval of the writes.
 const HEARTBEAT: &str = "klamm/heartbeat";
+/// Prefix of the internal cluster-wide keys in which a restore hands [`State::deleted`] to the new cluster.
+pub const DELETED_TOPIC: &str = "klamm.restored.deleted.topic.";
 /// Longest interval of the heartbeat.
 pub const HEARTBEAT_MS: i64 = 20_000;
 /// Difference between the clocks of brokers that is allowed for.
@@ -55,6 +57,9 @@ pub struct State {
     pub groups: BTreeMap<String, ByPartition<Commit>>,
     /// True if the cluster has `_schemas`.
     pub has_schemas: bool,
+    /// Deleted topics whose segments are preserved: their names and numbers of partitions, by id.
+    #[serde(default)]
+    pub deleted: BTreeMap<String, (String, i32)>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -10,6 +10,7 @@ use object_store::ObjectMeta;
 
 use super::epochs::{self, Walk};
 use super::{ByPartition, CLUSTER, Commit, HEARTBEAT_MS, Snapshot, State};
+use crate::journal::Journal as _;
 use crate::{RemoteError, RemoteStorage, TOPIC};
 use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, LeaderEpoch, NodeId, TimestampMs, TopicPartition, kafka_id};
@@ -139,6 +140,13 @@ impl RemoteStorage {
         let id = |image: &Image, name: &str| image.topics.get(name).map(|topic| topic.id);
         for topics in state.groups.values_mut() {
             topics.retain(|name, _| id(&image, name) == id(&later, name));
+        }
+        for (key, name) in self.journal.partitions() {
+            let view = self.journal.view(key).filter(|_| later.topics.by_id(key.topic_id).is_none());
+            if view.is_some_and(|view| view.all().any(|segment| view.removed_ms(segment.id).is_some())) {
+                let (_, count) = state.deleted.entry(kafka_id(key.topic_id)).or_insert((name.to_string(), 0));
+                *count = key.partition.saturating_add(1).max(*count);
+            }
         }
         let config = self.host.metadata.broker_config();
         let encoding = move || Snapshot { state, metadata: metadata(&later, &config)? }.encode();

@@ -193,3 +193,28 @@ fn a_backup_outlasts_a_mistaken_deletion_for_the_preservation_time_and_then_name
         restore(&format!("late --dry-run --remote {url}")).contains("MISSING from offset 0 to 1.");
     }
 }
+
+#[test]
+fn a_restored_cluster_erases_the_preserved_segments_of_a_topic_that_was_deleted_before_its_backup() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| scratch.path().join(name).display().to_string();
+    let (url, backup) = (path("bucket"), format!("backup {}", path("backup")));
+    let has_segments =
+        || fs::read_dir(&url).expect("a bucket").flatten().any(|entry| entry.file_name() != "klamm");
+    let original = start_on(&url, path("original").as_ref(), &[]);
+    create_tiered(original.bootstrap(), "");
+    tier(original.bootstrap(), "a");
+    for line in [&backup, "topics --delete --topic orders", &backup] {
+        tool(original.bootstrap(), line, "").success().lacks("Error");
+    }
+    let restore = format!("restore {} --remote {url} --data-dir {}", path("backup"), path("new"));
+    let plan = || klamm(&format!("{restore} --dry-run"), "", &[]);
+    until("a snapshot", PATIENCE, || {
+        Some(plan()).filter(|plan| plan.code == 0 && !plan.stdout.contains("orders"))
+    });
+    drop(original);
+    klamm(&restore, "", &[]).success().lacks("orders");
+    assert!(has_segments());
+    let _node = start_on(&url, path("new").as_ref(), &["--override=klamm.log.preserve.ms=1"]);
+    until("the erasure", PATIENCE, || (!has_segments()).then_some(()));
+}
