@@ -62,10 +62,11 @@ impl Topic {
         declared.chain(seen.members.keys()).map(String::as_str).filter(|name| listed.insert(*name)).collect()
     }
 
-    pub fn has_field(&self, name: &str) -> bool {
+    /// The name of a field in the case that the records have.
+    pub fn spelling(&self, name: &str) -> Option<&String> {
         let values = [Column::Value, Column::Fields].into_iter().filter_map(|column| self.types.get(&column));
         let mut names = values.flat_map(|types| types.seen.members.keys()).chain(&self.members);
-        names.any(|field| field.eq_ignore_ascii_case(name))
+        names.find(|field| field.eq_ignore_ascii_case(name))
     }
 
     /// True if neither a schema nor the records rule out further fields.

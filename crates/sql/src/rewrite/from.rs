@@ -276,6 +276,7 @@ impl<'a> Rewriter<'a> {
                 return refuse(format!("cannot join using column {name}: it is not in both tables"));
             };
             places.push(place);
+            self.question_reserved(&column);
             terms.push(self.bind(column).term);
         }
         let test = self.compare(&terms[0], "=", &terms[1])?;

@@ -8,6 +8,8 @@ use sqlite3_parser::ast::{Expr, Literal, Operator, WindowDef};
 use super::{Result, Rewriter, Stored, Term, Type, refuse};
 use crate::syntax::{folded, unquoted};
 
+const FIELD_MEANT: &str = "the field, and not the alias or other column of that name";
+
 /// Of two candidates for a name in a `SELECT`, the earlier rank wins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
@@ -112,6 +114,8 @@ pub enum Stage {
     /// In `ON`, `WHERE` and the arguments of aggregates.
     #[default]
     Rows,
+    /// In the result columns, which cannot use aliases.
+    Results,
     Grouping,
     /// In `HAVING` and `ORDER BY`.
     Groups,
@@ -127,6 +131,8 @@ pub struct Scope<'a> {
     pub is_joining: bool,
     /// The lowercase names in `GROUP BY`.
     pub grouped: Vec<String>,
+    /// The fields that result columns use where an alias may be meant.
+    pub doubtful: Vec<Column<'a>>,
 }
 
 /// Where a name stands.
@@ -217,7 +223,8 @@ impl<'a> Rewriter<'a> {
         if column.is_hidden {
             self.found.hidden.insert(column.name.to_ascii_lowercase());
         }
-        if column.rank == Rank::Field {
+        // A warning needs to know if the items of `json_each` have such a member.
+        if matches!(column.rank, Rank::Field | Rank::Internal) {
             self.found.wanted.add(&column.name);
         }
     }
@@ -263,12 +270,49 @@ impl<'a> Rewriter<'a> {
         place: Place<'_>,
     ) -> Result<Column<'a>> {
         let column = self.resolve(table, name, place)?;
+        self.question_reserved(&column);
+        self.question_member(&column);
+        Ok(column)
+    }
+
+    /// Warns if a column of every topic hides a field.
+    pub(super) fn question_reserved(&mut self, column: &Column<'a>) {
+        let name = &column.name;
         for (source, _) in column.stored.iter().filter(|_| column.rank == Rank::Declared) {
-            if self.topics.is_some_and(|topics| topics[*source].has_field(name)) {
-                self.warn(Some(*source), &format!("{name} is a column of every topic. The value's field of that name is value->>'{name}'"));
+            if let Some(field) = self.topics.and_then(|topics| topics[*source].spelling(name)) {
+                self.warn(Some(*source), &format!("{name} is a column of every topic. The value's field of that name is value->>'{field}'"));
             }
         }
-        Ok(column)
+    }
+
+    /// Warns if a column of `json_each` has the name of a member of its items.
+    fn question_member(&mut self, column: &Column<'a>) {
+        let Column { name, rank: Rank::Internal, term, .. } = column else { return };
+        let relations = self.scopes.iter().flat_map(|scope| &scope.relations);
+        let member = relations
+            .filter(|relation| relation.columns.iter().any(|own| own.term.sql == term.sql))
+            .find_map(|relation| relation.columns.iter().find(|own| own.name == "value"))
+            .map(|value| value.term.document.member(name));
+        if let Some(member) = member.filter(|member| member.kinds() != 0) {
+            self.warn(
+                member.source(),
+                &format!(
+                    "{name} is a column of json_each. The item's field of that name is value->>'{name}'"
+                ),
+            );
+        }
+    }
+
+    /// In `sum(total) AS total, rank() OVER (ORDER BY total)`, the window sorts by the field of an arbitrary row.
+    pub(super) fn question_ungrouped(&mut self) {
+        for column in std::mem::take(&mut self.scope().doubtful) {
+            let (name, scope) = (column.name.to_ascii_lowercase(), self.scope());
+            if !scope.grouped.contains(&name)
+                && scope.aliases.iter().any(|alias| alias.name == name && alias.uses.aggregate)
+            {
+                self.warn(column.source(), &format!("{name} means {FIELD_MEANT}: repeat the aggregate"));
+            }
+        }
     }
 
     /// In the order of SQL's scoping.
@@ -338,9 +382,13 @@ impl<'a> Rewriter<'a> {
             let unsure = kept.iter().take_while(|one| is_unsure(one)).count();
             kept.iter().take(unsure + 1).for_each(|one| self.mark(&one.column));
         } else if table.is_none()
-            && let Some((source, meaning)) = self.doubt(chosen, rivals, &yielded)
+            && let Some((source, meaning)) = self.doubt(chosen, rivals, &yielded, place)
         {
             self.warn(source, &format!("{name} means {meaning}"));
+        }
+        let scope = &mut self.scopes[chosen.level];
+        if table.is_none() && chosen.column.rank == Rank::Field && scope.stage == Stage::Results {
+            scope.doubtful.push(chosen.column.clone());
         }
         Ok(self.bind(chosen.column.clone()))
     }
@@ -351,7 +399,7 @@ impl<'a> Rewriter<'a> {
         columns
             .flat_map(|column| &column.stored)
             .map(|(source, _)| *source)
-            .find(|source| self.topics.is_some_and(|topics| topics[*source].has_field(name)))
+            .find(|source| self.topics.is_some_and(|topics| topics[*source].spelling(name).is_some()))
     }
 
     /// Describes the chosen candidate, with the source concerned, if the user may have meant another.
@@ -360,13 +408,19 @@ impl<'a> Rewriter<'a> {
         chosen: &Candidate<'a>,
         rivals: &[&Candidate<'a>],
         yielded: &[&Candidate<'a>],
+        place: Place<'_>,
     ) -> Option<(Option<usize>, &'static str)> {
         let Candidate { level, column, alias } = chosen;
-        if let Some(absent) = yielded.iter().find(|one| one.column.rank == Rank::Absent && one.level > *level)
-        {
+        let absent = yielded.iter().find(|one| one.column.rank == Rank::Absent && one.level > *level);
+        // As in `id NOT IN (SELECT id FROM refunds)`, if the refunds have another name for it.
+        let inner = self.scopes[level + 1..].iter().flat_map(|scope| &scope.relations);
+        let lacking = inner
+            .filter(|_| matches!(place, Place::Alone))
+            .find_map(|relation| relation.columns.first()?.source());
+        if let Some(source) = absent.and_then(|absent| absent.column.source()).or(lacking) {
             let meaning =
                 "the outer column, as no record that was read has that field: put its table in front of it";
-            return Some((absent.column.source(), meaning));
+            return Some((Some(source), meaning));
         }
         // A field that could not win was not loaded, and so is not among the rivals.
         let hides_field =
@@ -382,20 +436,27 @@ impl<'a> Rewriter<'a> {
             {
                 hides_field("the column of another table. The field needs its table in front of it")
             }
-            (Rank::Field, _) if rivals.iter().any(|rival| self.competes(chosen, rival)) => {
-                Some((column.source(), "the field, and not the alias or other column of that name"))
+            (Rank::Field, _) if rivals.iter().any(|rival| self.competes(chosen, rival, place)) => {
+                Some((column.source(), FIELD_MEANT))
             }
             (Rank::Internal, _)
                 if rivals.iter().filter_map(|rival| rival.alias.as_ref()).any(|alias| alias.uses.path) =>
             {
                 Some((None, "the column of the table function, and not the alias: rename the alias"))
             }
+            (Rank::Internal, _) => {
+                let source = (0..*level).find_map(|outer| self.source_with(outer, &column.name))?;
+                Some((
+                    Some(source),
+                    "the column of the table function. The field needs its table in front of it",
+                ))
+            }
             _ => None,
         }
     }
 
     /// True if the rival would make as much sense as the field.
-    fn competes(&self, field: &Candidate<'a>, rival: &Candidate<'a>) -> bool {
+    fn competes(&self, field: &Candidate<'a>, rival: &Candidate<'a>, place: Place<'_>) -> bool {
         let scope = &self.scopes[field.level];
         if rival.level < field.level {
             // Who reads a topic by paths may not expect its fields as columns.
@@ -410,7 +471,11 @@ impl<'a> Rewriter<'a> {
             None => rival.column.describes_item(),
             Some(Uses { aggregate: true, .. }) => false,
             Some(Uses { field: true, .. }) => {
-                scope.stage == Stage::Grouping && rival.column.term.sql != field.column.term.sql
+                let is_ungrouped = scope.stage == Stage::Groups
+                    && matches!(place, Place::ComparedWith(_))
+                    && !scope.grouped.contains(&field.column.name.to_ascii_lowercase());
+                (scope.stage == Stage::Grouping || is_ungrouped)
+                    && rival.column.term.sql != field.column.term.sql
             }
             Some(Uses { other_column, .. }) => other_column,
         }

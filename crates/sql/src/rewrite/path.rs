@@ -149,10 +149,12 @@ impl<'a> Rewriter<'a> {
                     target.path.sql
                 );
                 self.warn(document.source(), &warning);
-            } else if field.is_none() && document.kinds() & OBJECT != 0 && target.document.is_absent() {
+            } else if field.is_none() && document.kinds() != 0 && target.document.is_absent() {
+                let advice =
+                    if document.kinds() == ARRAY { ": an array needs an index or json_each" } else { "" };
                 self.warn(
                     document.source(),
-                    &format!("no record that was read has '{name}' at the path {}", target.path.sql),
+                    &format!("no record that was read has '{name}' at the path {}{advice}", target.path.sql),
                 );
             }
         }

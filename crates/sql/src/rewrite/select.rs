@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use sqlite3_parser::ast::{
-    CompoundOperator, Distinctness, Expr, OneSelect, ResultColumn, Select, SortOrder, SortedColumn,
+    CompoundOperator, Distinctness, Expr, Literal, OneSelect, ResultColumn, Select, SortOrder, SortedColumn,
 };
 
 use super::expression::collate;
@@ -152,6 +152,7 @@ impl<'a> Rewriter<'a> {
             let is_alias = |output: &Output<'_>| aliases.iter().any(|alias| alias.label == output.label);
             let named = named.filter(|output| is_alias(output) || output.column.name == name);
             if let Some(output) = named.min_by_key(|output| !is_alias(output)) {
+                self.question_reserved(&output.column);
                 return Ok(output.term());
             }
         }
@@ -162,6 +163,9 @@ impl<'a> Rewriter<'a> {
     fn grouped(&mut self, outputs: &[Output<'a>], value: &'a Expr<'a>, purpose: Purpose) -> Result<Term<'a>> {
         if let Some(number) = narrow::integer(value) {
             return self.numbered(outputs, number, purpose);
+        }
+        if matches!(value, Expr::Literal(Literal::String(_))) {
+            self.warn(None, &format!("{value} is a constant, which neither sorts nor groups. A name needs double quotes or none"));
         }
         // SQLite would take the alias of a number for a position.
         Ok(Some(self.whole(value)?).filter(|term| term.literal.is_none()).unwrap_or_else(Term::null))
@@ -225,9 +229,15 @@ impl<'a> Rewriter<'a> {
     fn combine(&mut self, arms: &mut [Arm<'a>], are_compared: bool, is_recursive: bool) -> Result<()> {
         for index in 0..arms[0].outputs.len() {
             let columns = || arms.iter().map(|arm| &arm.outputs[index].column);
-            // A decimal could get more digits with each step.
+            // A decimal could get more digits with each step, so it keeps only those of a double.
             let mut terms: Vec<_> = columns()
-                .map(|Column { term, .. }| if is_recursive { term.native() } else { term.clone() })
+                .map(|Column { term, .. }| {
+                    if is_recursive && term.kind.scale().is_some() {
+                        term.native().decimal()
+                    } else {
+                        term.clone()
+                    }
+                })
                 .collect();
             let stored = BTreeSet::from_iter(columns().flat_map(|column| column.stored.clone()));
             let rank = columns().map(|column| column.rank).min().unwrap_or_default();
@@ -289,6 +299,7 @@ impl<'a> Rewriter<'a> {
             return refuse(format!("{sql} in ORDER BY is no result column of the compound SELECT"));
         };
         self.mark(&arms[0].outputs[index].column);
+        self.question_reserved(&arms[0].outputs[index].column);
         Ok(arms[0].outputs[index].term())
     }
 
@@ -328,7 +339,9 @@ impl<'a> Rewriter<'a> {
         self.scope().is_joining = true;
         let tables = from.as_ref().map(|from| self.tables(from)).transpose()?;
         self.scope().is_joining = false;
+        self.scope().stage = Stage::Results;
         let mut outputs = self.outputs(columns, purpose)?;
+        self.scope().stage = Stage::Rows;
         for Output { column, .. } in
             outputs.iter_mut().filter(|_| *distinctness == Some(Distinctness::Distinct))
         {
@@ -355,6 +368,7 @@ impl<'a> Rewriter<'a> {
             .map(|(_, name)| name.to_ascii_lowercase())
             .collect();
         scope.stage = Stage::Groups;
+        self.question_ungrouped();
         after += &self.condition("HAVING", having)?;
         let relations = self.scopes.last().map_or(&[][..], |scope| &scope.relations);
         for relation in relations {
@@ -374,7 +388,7 @@ impl<'a> Rewriter<'a> {
     }
 
     fn outputs(&mut self, columns: &'a [ResultColumn<'a>], purpose: Purpose) -> Result<Vec<Output<'a>>> {
-        let (mut outputs, mut aliases) = (Vec::new(), Vec::new());
+        let (mut outputs, mut aliases, mut doubtful) = (Vec::new(), Vec::<Alias<'a>>::new(), Vec::new());
         for column in columns {
             let (written, given) = match column {
                 ResultColumn::Expr(written, given) => (written, alias(given.as_ref())),
@@ -393,6 +407,9 @@ impl<'a> Rewriter<'a> {
                 return refuse(MONTHS_NEED_DATE);
             }
             let (label, uses) = (self.label("result"), std::mem::replace(&mut self.uses, outer));
+            doubtful.extend(self.scope().doubtful.drain(..).filter(|field| {
+                uses.window || aliases.iter().any(|earlier| earlier.name.eq_ignore_ascii_case(&field.name))
+            }));
             aliases.extend(given.as_ref().map(|name| Alias {
                 name: name.to_ascii_lowercase(),
                 label: label.clone(),
@@ -407,6 +424,7 @@ impl<'a> Rewriter<'a> {
             });
         }
         self.scope().aliases = aliases;
+        self.scope().doubtful = doubtful;
         Ok(outputs)
     }
 

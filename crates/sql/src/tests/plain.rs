@@ -84,6 +84,50 @@ async fn a_field_is_a_column_in_every_query() {
 }
 
 #[tokio::test]
+async fn a_name_that_likely_means_something_else_gets_a_warning() {
+    check(
+        "select count(distinct a.id) from films, json_each(actors) a => 2; warning: value->>'id'
+        select count(*) from t where exists (select 1 from json_each(items) where id = 100) => 0; warning: id means the column
+        select i.type from t, json_each(items) i => object object
+        select rank() over (order by id) > 0, sum(id) id from t group by status => 1|100 1|203; warning: id means the field
+        select sum(id) id, id > 200 from t group by status => 100|0 203|0; warning: id means the field
+        select id / 1, sum(id) id, rank() over (order by sum(id)) from t group by 1 limit 1 => 100|100|1
+        select lower(status) status from t group by 1 having status != 'paid' => failed paid; warning: status means the field
+        select lower(status) status from t group by 1 having lower(status) != 'paid' => failed
+        select count(*) from t where status not in (select status from u) => 0; warning: status means the outer column
+        select count(items->>'price') from t => 0; warning: json_each
+        select count(qty->>'n') from t => 0; warning: no record that was read has 'n'
+        select id from t order by 'id' desc => 100 101 102; warning: 'id' is a constant
+        select count(*) from t group by 'status' => 3; warning: 'status' is a constant",
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn a_field_behind_a_column_of_the_record_gets_a_warning() {
+    let mut wrong = Vec::new();
+    for sql in [
+        "select count(timestamp) from t",
+        "select count(*) from t join t b using (timestamp)",
+        "select count(*) from (select * from t order by timestamp)",
+        "select count(*) from (select * from t union select * from t order by timestamp)",
+    ] {
+        let records = values(&[br#"{"Timestamp":5}"#]);
+        wrong.extend(difference(sql, records, "1; warning: value->>'Timestamp'").await);
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[tokio::test]
+async fn a_recursion_calculates_with_decimals() {
+    check(
+        "with r(b) as (select cast(5.7 as decimal) union all select b - 1.9 from r where b > 0) select count(*), min(b) = 0 from r => 4|1
+        with r(b) as (select cast(1 as decimal) union all select b * 1.0041 from r limit 360) select floor(max(b)) = 4 from r => 1",
+    )
+    .await;
+}
+
+#[tokio::test]
 async fn queries_from_before_fields_were_columns_keep_their_results() {
     check(
         "select value->>'status' as status, count(*) from t group by status => FAILED|1 PAID|2
