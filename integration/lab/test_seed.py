@@ -253,6 +253,9 @@ def test_a_dump_names_the_offsets_behind_an_open_transaction(kafka: Kafka, tmp_p
     done = run(kafka, "dump", tmp_path)
     assert done.returncode == 0 and "5 records" in done.stdout
     assert "topic audit, partition 0: offsets 2 to 3 are not in the dump" in done.stderr
+    for topic, problem in [("audit", "offsets 2 to 3"), ("audi", "no topic matches")]:
+        done = run(kafka, "dump", tmp_path / topic, "--strict", "--topic", topic)
+        assert done.returncode == 1 and problem in done.stderr
     producer.abort_transaction()
 
 

@@ -50,6 +50,9 @@ pub(crate) struct Dump {
     /// Topics to write, a regular expression [default: all]
     #[arg(long, value_name = "REGEX")]
     topic: Option<String>,
+    /// Fail instead of warning if no topic matches, or if records are left out, as behind an open transaction
+    #[arg(long)]
+    strict: bool,
     /// New directory for seed.yaml and a file with the records of each topic
     #[arg(value_name = "DIR")]
     directory: PathBuf,
@@ -74,6 +77,7 @@ struct Dumper<'a> {
     /// Names of files in lower case.
     files: BTreeSet<String>,
     records: u64,
+    is_strict: bool,
 }
 
 impl Run for Dump {
@@ -88,11 +92,13 @@ impl Run for Dump {
         fs::create_dir_all(&self.directory)
             .map_err(|error| Failure::Failed(format!("cannot create {directory}: {error}")))?;
         let file = self.directory.join("seed.yaml");
-        let count = dump(&cluster, &self.directory, pattern.as_ref(), &file).await.map_err(|failure| {
-            Failure::Failed(format!(
-                "{failure}\nThe dump is incomplete: remove {directory} and run it again."
-            ))
-        })?;
+        let count = dump(&cluster, &self.directory, pattern.as_ref(), self.strict, &file).await.map_err(
+            |failure| {
+                Failure::Failed(format!(
+                    "{failure}\nThe dump is incomplete: remove {directory} and run it again."
+                ))
+            },
+        )?;
         writeln!(output, "{}: {count} records", file.display())?;
         Ok(())
     }
@@ -103,6 +109,7 @@ async fn dump(
     cluster: &Arc<Cluster>,
     directory: &Path,
     pattern: Option<&TopicPattern>,
+    is_strict: bool,
     file: &Path,
 ) -> Result<u64, Failure> {
     let acls = acls_text(cluster).await?;
@@ -114,8 +121,15 @@ async fn dump(
     // Before the commits, which must not be those of a topic's predecessor.
     let listed = cluster.topics(None).await?;
     let commits = commits(cluster).await?;
-    let mut dumper =
-        Dumper { cluster, directory, commits, groups: BTreeMap::new(), files: BTreeSet::new(), records: 0 };
+    let mut dumper = Dumper {
+        cluster,
+        directory,
+        commits,
+        groups: BTreeMap::new(),
+        files: BTreeSet::new(),
+        records: 0,
+        is_strict,
+    };
     let mut topics = String::new();
     for topic in listed {
         let name = topic.name.as_ref().map(|name| name.to_string()).unwrap_or_default();
@@ -141,7 +155,7 @@ async fn dump(
         }
     }
     if topics.is_empty() && pattern.is_some() {
-        warn("no topic matches --topic");
+        report_omission("no topic matches --topic", is_strict)?;
     }
     // The rename leaves no seed.yaml behind a dump that was interrupted.
     let temporary = file.with_extension("tmp");
@@ -219,7 +233,7 @@ impl Dumper<'_> {
             }
             self.convert_commits(partition, Offset::MAX, count);
             self.records += count;
-            warn_of_omissions(partition, &scan);
+            report_omissions(partition, &scan, self.is_strict)?;
         }
         check_topic(self.cluster, name, id).await?;
         // Records may be older than the validation of schemas, or their schema may be deleted.
@@ -271,12 +285,25 @@ impl Dumper<'_> {
     }
 }
 
-fn warn_of_omissions(TopicPartition { topic, partition }: &TopicPartition, scan: &Scan) {
+fn report_omission(text: &str, is_strict: bool) -> Result<(), Failure> {
+    if is_strict {
+        return Err(Failure::Failed(text.to_owned()));
+    }
+    warn(text);
+    Ok(())
+}
+
+fn report_omissions(
+    TopicPartition { topic, partition }: &TopicPartition,
+    scan: &Scan,
+    is_strict: bool,
+) -> Result<(), Failure> {
+    let report = |text: &str| report_omission(text, is_strict);
     let start = scan.expired.end;
     if &**topic == SCHEMAS_TOPIC && start > 0 {
-        warn(&format!(
+        report(&format!(
             "topic {topic} has lost its records before offset {start}: a registry that is seeded with this dump can give their ids to other schemas"
-        ));
+        ))?;
     }
     for (offsets, reason) in [
         (scan.expired.clone(), "they were deleted before the partition was read"),
@@ -284,16 +311,17 @@ fn warn_of_omissions(TopicPartition { topic, partition }: &TopicPartition, scan:
     ] {
         if !offsets.is_empty() {
             let (first, last) = (offsets.start, offsets.end - 1);
-            warn(&format!(
+            report(&format!(
                 "topic {topic}, partition {partition}: offsets {first} to {last} are not in the dump, because {reason}"
-            ));
+            ))?;
         }
     }
     if scan.may_lack_keys {
-        warn(&format!(
+        report(&format!(
             "topic {topic}, partition {partition} kept growing: keys that compaction replaced meanwhile are not in the dump. To be sure, pause its producers and run it again"
-        ));
+        ))?;
     }
+    Ok(())
 }
 
 /// A record as a line of a `.jsonl` file.
