@@ -31,6 +31,9 @@ pub(crate) struct Census {
     /// True if the node knows of damage anywhere in its store.
     #[serde(default)]
     pub has_damage: bool,
+    /// False from an earlier release, which does not report its offloaded records.
+    #[serde(default)]
+    reports_offloaded: bool,
     /// Names and partitions by topic id.
     pub topics: BTreeMap<String, (String, BTreeMap<i32, Replicas>)>,
 }
@@ -98,6 +101,7 @@ impl Census {
             directory_id: kafka_id(properties.directory_id),
             position: (image.epoch, image.offset),
             is_outdated: false,
+            reports_offloaded: true,
             has_damage: health.accepts_records() && !health.is_sound()
                 || logs.flawed().iter().any(|log| has_holes(log)),
             topics: image.topics.iter().map(of_topic).collect(),
@@ -199,6 +203,11 @@ impl Census {
         };
         let names = Vec::from_iter(BTreeSet::from_iter(self.partitions().filter_map(of_partition)));
         (!names.is_empty()).then(|| format!("The backup lacks {}.\n", ShortList(&names)))
+    }
+
+    /// True if the node may have offloaded records that it does not report.
+    pub fn hides_offloaded(&self) -> bool {
+        !self.reports_offloaded && self.topics.values().any(|(name, _)| name == klamm_remote::TOPIC)
     }
 
     /// Returns the records that a restore may need from tiered storage, whichever copy it chooses.

@@ -9,6 +9,8 @@ use std::sync::Arc;
 use crate::bucket::Remote;
 use crate::error::{Result, failed};
 use crate::founding::{drop_logs, put_topic, set_for_cluster};
+use crate::lineage::Lineage;
+use crate::manifest::Manifest;
 use crate::offloaded::show;
 use crate::outcome::Backed;
 use crate::pace::Pace;
@@ -86,7 +88,7 @@ pub(crate) fn replace_logs_from_tier(
     let of_backup = if backed.is_some() { image.clone() } else { Image::empty() };
     let mut replaced = Vec::new();
     if let Some(backed) = &mut backed {
-        add_topics(remote, image, backed.manifest.created_ms(), kept)?;
+        add_topics(remote, image, &backed.manifest, kept)?;
         for old in of_backup.topics.iter().filter(|old| image.topics.by_id(old.id).is_none()) {
             drop_logs(old.id, logs, own)?;
             backed.partitions.retain(|one| *one.partition.topic != *old.name);
@@ -179,12 +181,7 @@ fn note(choice: Choice, backup: &TierState, bucket: &Tiered) -> Option<String> {
 }
 
 /// Takes newer topics from the snapshot, also tiered ones in place of deleted ones, and the newer partitions and settings of tiered ones, such as a longer retention.
-fn add_topics(
-    remote: &Remote<'_>,
-    image: &mut Image,
-    created_ms: TimestampMs,
-    kept: &[String],
-) -> Result<()> {
+fn add_topics(remote: &Remote<'_>, image: &mut Image, manifest: &Manifest, kept: &[String]) -> Result<()> {
     if !image.topics.iter().any(|topic| remote.image.topics.by_id(topic.id).is_some()) {
         return failed(format!(
             "{} is the tiered storage of another cluster: it shares no topic with the backup. Check both locations",
@@ -194,12 +191,16 @@ fn add_topics(
     if let Some(name) = kept.iter().find(|name| image.topics.get(name).is_none()) {
         return failed(format!("--keep-topic: the backup has no topic {name:?}"));
     }
-    let is_newer = remote.state.taken_ms > created_ms;
+    let is_newer = remote.state.taken_ms > manifest.created_ms();
+    // A cluster that was restored from an earlier backup has the earlier topics.
+    let continues =
+        manifest.id().is_none_or(|id| Lineage::of(&remote.image).includes(&id, &Lineage::of(image)));
     for topic in remote.image.topics.iter() {
         let is_taken = match image.topics.get(&topic.name) {
             Some(known) => {
                 let has_all = known.id != topic.id || known.partition_count() <= topic.partition_count();
                 is_newer
+                    && continues
                     && has_all
                     && remote.image.is_tiered(&topic.name)
                     && !kept.iter().any(|name| **name == *topic.name)

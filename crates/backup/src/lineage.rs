@@ -54,14 +54,17 @@ pub(crate) struct Writer {
     pub lineage: Lineage,
     /// Newest backup of the other side of an undecided fork.
     pub rival: Option<String>,
-    pub has_taken_over: bool,
+    /// Number of its first ancestors that a takeover has shut out.
+    pub displaced: usize,
 }
 
 impl Writer {
-    /// True if this cluster must not prune the newest complete backup of another.
-    pub fn is_on_probation(&self, now_ms: TimestampMs) -> bool {
-        !self.has_taken_over
-            && self.lineage.0.last().is_some_and(|last| now_ms.saturating_sub(last.at_ms) < PROBATION_MS)
+    /// Returns the ancestors whose newest complete backups this cluster must not prune yet.
+    pub fn spared(&self, now_ms: TimestampMs) -> Vec<&[Restore]> {
+        let restores = &self.lineage.0;
+        let recent = (self.displaced..restores.len())
+            .filter(|at| now_ms.saturating_sub(restores[*at].at_ms) < PROBATION_MS);
+        recent.map(|at| &restores[..at]).collect()
     }
 }
 
@@ -74,16 +77,18 @@ pub(crate) fn admit(
     let own = Writer { lineage: lineage.clone(), ..Writer::default() };
     let foreign = newest.filter(|(id, writer)| !lineage.includes(id, &writer.lineage));
     let rival = foreign.map(|(id, _)| id).or_else(|| newest?.1.rival.as_deref());
-    let has_taken_over = newest.is_some_and(|(_, last)| last.has_taken_over && last.lineage == *lineage);
+    let displaced = newest.map_or(0, |(_, last)| last.displaced);
     match (takeover, rival, foreign) {
-        (Some(named), Some(rival), _) if named == rival => Ok(Writer { has_taken_over: true, ..own }),
+        (Some(named), Some(rival), _) if named == rival => Ok(Writer { displaced: lineage.0.len(), ..own }),
         (Some(named), Some(rival), _) => {
             Err(format!("--take-over: the other cluster's newest backup is {rival}, not {named:?}"))
         }
         (Some(_), None, _) => {
             Err("--take-over: no other cluster competes for this location. Remove the option".to_owned())
         }
-        (None, _, Some((id, last))) if last.has_taken_over || !last.lineage.0.starts_with(&lineage.0) => {
+        (None, _, Some((id, last)))
+            if lineage.0.len() < displaced || !last.lineage.0.starts_with(&lineage.0) =>
+        {
             Err(format!(
                 "another cluster ({}) has made backup {id} since it diverged from this one ({lineage}). No backup was made. If this \
              is a trial or an outdated cluster, give it a location of its own. If it replaces the other one, stop that \
@@ -91,7 +96,7 @@ pub(crate) fn admit(
                 last.lineage
             ))
         }
-        (None, ..) => Ok(Writer { rival: rival.map(str::to_owned), has_taken_over, ..own }),
+        (None, ..) => Ok(Writer { rival: rival.map(str::to_owned), displaced, ..own }),
     }
 }
 
@@ -113,6 +118,21 @@ mod tests {
             if newest.1.rival.is_some() { '?' } else { '+' }
         };
         runs.chars().enumerate().map(run).collect()
+    }
+
+    #[test]
+    fn a_second_restore_keeps_a_takeover_and_spares_the_other_ancestors_for_a_week() {
+        let restore = |id: u32| Restore { id, from: id.to_string(), at_ms: id.into() };
+        let second = |displaced| {
+            let first = Writer { lineage: Lineage(vec![restore(0)]), rival: None, displaced };
+            admit(&Lineage(vec![restore(0), restore(1)]), Some(("1", &first)), None).expect("a descendant")
+        };
+        assert!(admit(&Lineage::default(), Some(("2", &second(1))), None).is_err());
+        assert_eq!(second(1).spared(1), [[restore(0)]]);
+        assert_eq!(
+            [1, PROBATION_MS, PROBATION_MS + 1].map(|now_ms| second(0).spared(now_ms).len()),
+            [2, 1, 0]
+        );
     }
 
     #[test]

@@ -51,6 +51,9 @@ pub(crate) struct Manifest {
     pub remote: Option<String>,
     #[serde(default)]
     pub offloaded: Vec<Offloaded>,
+    /// See [`Census::hides_offloaded`].
+    #[serde(default)]
+    pub hides_offloaded: bool,
     pub nodes: Vec<Node>,
 }
 
@@ -177,6 +180,7 @@ impl Manifest {
         let all = Vec::from_iter(censuses);
         let Some(newest) = coverage::newest(&all) else { return };
         (self.gaps, self.offloaded) = (newest.gaps(&all), newest.offloaded(&all));
+        self.hides_offloaded = censuses.iter().any(Census::hides_offloaded);
         self.is_incomplete |= !self.gaps.is_empty();
         let topics = censuses.iter().flat_map(|census| &census.topics);
         let topics: BTreeSet<_> = topics.map(|(id, (name, _))| (!name.starts_with('_'), id)).collect();

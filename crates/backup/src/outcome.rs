@@ -28,8 +28,8 @@ const UNEQUAL: &str = "Warning: the original nodes had different defaults for to
 const TIERED: &str = "Warning: the cluster uses tiered storage, which the backup does not contain. If the original cluster \
                       is gone, restore with --remote too, which adds the newer records. Otherwise start the node with its \
                       --remote: it reads there, but copies and deletes nothing until you delete the object klamm/owner.";
-const SECURED: &str = "Warning: the cluster has users or ACLs. Add its security options to the command below, or anybody \
-                       can connect, and the users of --user are removed.";
+const SECURED: &str = "Warning: the cluster has users or ACLs. Add its security options to the command below, unless \
+                       you only export a topic. Otherwise anybody can connect, and the users of --user are removed.";
 
 /// What a restore takes from a backup.
 #[derive(Debug)]
@@ -175,7 +175,7 @@ fn print_backup(
     let nodes = join(nodes.iter().map(|node| node.id), ", ");
     let checked = if verdict.state == State::Damaged { "It is DAMAGED" } else { "All checksums match" };
     writeln!(output, "Backup of cluster {cluster_id} at {created}, with node(s) {nodes}. {checked}.")?;
-    if manifest.writer.is_on_probation(manifest.created_ms()) {
+    if !manifest.writer.spared(manifest.created_ms()).is_empty() {
         writeln!(
             output,
             "A restored cluster has made this backup ({}). If that was only a trial, find the original's last \

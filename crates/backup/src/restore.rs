@@ -17,10 +17,11 @@ use crate::outcome::{Backed, Outcome, Stored};
 use crate::pace::Pace;
 use crate::repair::{Logs, Repairs, Reset};
 use crate::repository::Repository;
+use crate::retention::Ages;
 use crate::source::{self, Flawed, Placement};
 use crate::target::{NewDataDirectory, STAGING};
 use crate::verdict::{State, Verdict};
-use crate::{defaults, extend, merge, retention, room};
+use crate::{defaults, extend, first_start, merge, retention, room};
 use klamm_base::clock::Clock;
 use klamm_base::process::temporary::Temporary;
 use klamm_config::dynamic::FIRST_BACKUP_ATTEMPT;
@@ -122,10 +123,11 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
     let config = order.member.map(|member| member.config.clone()).unwrap_or_default();
     let defaults = backed.as_ref().map(|backed| &backed.manifest.nodes[0].topic_defaults);
     let defaults = defaults.or(remote.as_ref().map(|remote| &remote.defaults)).cloned().unwrap_or_default();
-    let oldest = &extension.as_ref().map(|one| one.oldest.clone()).unwrap_or_default();
+    let ages =
+        &Ages { source_ms, remote: extension.as_ref().map(|one| one.oldest.clone()).unwrap_or_default() };
     let stored = Stored {
         defaults: defaults::restore(&mut image, &defaults, &config)?,
-        expired: retention::hold_expired(&mut image, (identity.node_id, &config), &logs, oldest, now_ms)?,
+        expired: retention::hold_expired(&mut image, (identity.node_id, &config), &logs, ages, now_ms)?,
     };
 
     if let Some(target) = target {
@@ -135,7 +137,7 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
         drop((logs, opened));
         founding::found(store, &identity, &image, &repairs)?;
         founding::verify(target.staging(), &ends)?;
-        retention::prepare_first_start(target.staging(), oldest)?;
+        first_start::prepare(target.staging(), ages)?;
         pace.check()?;
         remote.iter().try_for_each(|remote| remote.take_over(&identity.cluster_id, &image))?;
         target.finish(pace)?;

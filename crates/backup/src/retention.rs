@@ -2,22 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
-use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::{BackupError, Result, at};
+use crate::error::Result;
 use crate::founding::set_for_cluster;
-use crate::layout::{self, OLDEST};
-use crate::repair::{Logs, logs_of};
-use klamm_base::process::private;
+use crate::repair::Logs;
 use klamm_base::types::{NodeId, TimestampMs};
-use klamm_config::cluster::Controllers;
 use klamm_config::dynamic::{RELEASE_RETENTION, RETENTION_HOLD};
 use klamm_config::{BrokerConfig, TopicConfig};
-use klamm_metadata::recover::{Recovery, ShortList, broker_config};
-use klamm_metadata::{ConfigResource, Image, snapshot};
-use klamm_quorum::offline::OfflineLog;
+use klamm_metadata::image::may_be_tiered;
+use klamm_metadata::recover::{ShortList, broker_config};
+use klamm_metadata::{ConfigResource, Image};
 
 /// A longer list does not fit into a metadata record, and becomes `*`.
 const LIST_BYTES_MAX: usize = 32_000;
@@ -43,44 +39,12 @@ impl Oldest {
 /// Of the logs that begin in tiered storage, by their names.
 pub(crate) type FirstSegments = BTreeMap<String, Oldest>;
 
-/// Asks the first start of a restored directory to call [`hold_expired`] again.
-pub(crate) fn prepare_first_start(data: &Path, remote: &FirstSegments) -> Result<()> {
-    private::replace_file(&data.join(OLDEST), serde_json::json!(remote).to_string().as_bytes())
-        .map_err(at(data))
-}
-
-/// Extends the hold before a restored node first starts. That may be days later, and with another configuration.
-///
-/// # Errors
-/// If the directory cannot be read or written.
-pub fn hold_at_first_start(data: &Path, config: &BrokerConfig, now_ms: TimestampMs) -> Result<()> {
-    let file = data.join(OLDEST);
-    if !file.exists() {
-        return Ok(());
-    }
-    // Without its segments, a tiered log counts as expired.
-    let remote = serde_json::from_slice(&std::fs::read(&file).map_err(at(&file))?).unwrap_or_default();
-    let opened = Recovery::examine(data, &Controllers::ThisNode)?;
-    let (mut image, store) = (opened.original_image().clone(), opened.logs().store().clone());
-    let logs = logs_of(&image, opened.logs());
-    let expired = hold_expired(&mut image, (store.properties().node_id, config), &logs, &remote, now_ms)?;
-    drop((logs, opened));
-    store.close()?;
-    drop(store);
-    if !expired.is_empty() {
-        let values = snapshot::values(&image).map_err(|problem| BackupError::Failed(problem.to_string()))?;
-        let log = OfflineLog::open(data)?;
-        if log.amend_start(values.into_iter())? {
-            let (partitions, release) = (ShortList(&expired).to_string(), RELEASE_RETENTION);
-            klamm_base::warn!(
-                partitions,
-                release,
-                "retention is on hold, as it would delete restored records"
-            );
-        }
-        log.logs().store().close()?;
-    }
-    layout::remove(&file).map_err(at(&file))
+/// What the restored store does not tell about the age of its records.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Ages {
+    /// Time of the backup or snapshot.
+    pub source_ms: TimestampMs,
+    pub remote: FirstSegments,
 }
 
 /// Reports the hold of these partitions, if there are any.
@@ -90,9 +54,9 @@ pub(crate) fn warn(output: &mut (dyn Write + Send), expired: &[String]) -> io::R
     }
     writeln!(
         output,
-        "Warning: {} partition(s) have, or in tiered storage may have, records beyond their retention: {}. Retention is on \
+        "Warning: {} partition(s) have or may have records beyond their retention: {}. Retention is on \
          hold for their topics, which therefore grow. After the start, raise retention.ms or retention.bytes where you \
-         need the old records. Then release the hold with `{RELEASE_RETENTION}`.",
+         need the old records, and let the consumers of compacted topics catch up. Then release the hold with `{RELEASE_RETENTION}`.",
         expired.len(),
         ShortList(expired)
     )
@@ -103,7 +67,7 @@ pub(crate) fn hold_expired(
     image: &mut Image,
     (node, config): (NodeId, &BrokerConfig),
     logs: &Logs,
-    remote: &FirstSegments,
+    ages: &Ages,
     now_ms: TimestampMs,
 ) -> Result<Vec<String>> {
     let local = |key| {
@@ -122,14 +86,14 @@ pub(crate) fn hold_expired(
     let (mut names, mut held) = (Vec::new(), BTreeSet::from_iter(broker.held_topics()));
     for topic in image.topics.iter() {
         let config = TopicConfig::resolve(stored(ConfigResource::topic(&*topic.name)), &broker);
+        // Groups get `delete.retention.ms` to read a tombstone. The internal topics have no groups.
+        let drops_tombstones = config.compacts()
+            && may_be_tiered(&topic.name)
+            && now_ms.saturating_sub(ages.source_ms) > config.delete_retention_ms;
         for (number, _) in topic.partitions() {
             let name = format!("{}-{number}", topic.name);
-            if remote
-                .get(&name)
-                .copied()
-                .or_else(|| local((topic.id, number)))
-                .is_some_and(|first| first.is_expired(&config, now_ms))
-            {
+            let first = ages.remote.get(&name).copied().or_else(|| local((topic.id, number)));
+            if first.is_some_and(|first| drops_tombstones || first.is_expired(&config, now_ms)) {
                 names.push(name);
                 held.insert(&topic.name);
             }

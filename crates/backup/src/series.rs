@@ -246,9 +246,9 @@ impl<'a> Run<'a> {
         let sizes = repository.list(FILES)?;
         let (mut used, mut expired) = (HashSet::<String>::new(), Vec::new());
         let (mut intact, mut damaged, mut has_complete) = (0, 0, false);
-        let mut spares_original = writer.is_on_probation(manifest::second_of(&self.id).unwrap_or(0) * 1_000);
+        let mut spared = writer.spared(manifest::second_of(&self.id).unwrap_or(0) * 1_000);
         for id in repository.ids()?.into_iter().rev() {
-            if intact >= keep && has_complete && !spares_original && writer.rival.is_none() {
+            if intact >= keep && has_complete && spared.is_empty() && writer.rival.is_none() {
                 expired.push(id);
                 continue;
             }
@@ -265,8 +265,7 @@ impl<'a> Run<'a> {
                     intact += 1;
                     let is_complete = state == State::Complete;
                     let is_spared = is_complete
-                        && manifest.writer.lineage != writer.lineage
-                        && std::mem::take(&mut spares_original);
+                        && spared.extract_if(.., |one| *one == manifest.writer.lineage.0).count() > 0;
                     is_complete && !std::mem::replace(&mut has_complete, true) || is_spared || intact <= keep
                 }
             };

@@ -59,6 +59,11 @@ impl Verdict {
                 .collect(),
             Err(_) => logs.map(|log| log.name(std::slice::from_ref(&log.offsets))).collect(),
         };
+        if manifest.hides_offloaded {
+            verdict.is_verified = false;
+            verdict.lacks += "Records may be only in tiered storage, which --verify --remote checks. Upgrade the brokers: this \
+                              release of them does not preserve deleted segments.\n";
+        }
         let list = ShortList(&names);
         match missing {
             _ if names.is_empty() => {}

@@ -88,7 +88,8 @@ impl Rewrite {
             .map(|(segment, end)| (*segment, end))
             .take_while(|(segment, _)| segment.base_offset < clean_to)
             .collect();
-        let (last_records, is_fully_replicated) = (inner.producers.last_records(), inner.is_fully_replicated);
+        let (last_records, drops_tombstones) =
+            (inner.producers.last_records(), inner.is_fully_replicated && !partition.is_held());
         drop(inner);
         let end = segments.last().map_or(clean_to, |(_, end)| *end);
         let filter = Filter {
@@ -98,7 +99,7 @@ impl Rewrite {
             upper_bound,
             now_ms: partition.shared.clock.now_ms(),
             delete_retention_ms: config.delete_retention_ms,
-            is_fully_replicated,
+            drops_tombstones,
         };
         Ok(Self {
             filter,

@@ -57,8 +57,8 @@ pub(super) struct Filter {
     pub(super) now_ms: TimestampMs,
     /// Time that tombstones and markers stay after everything that they hide is gone.
     pub(super) delete_retention_ms: i64,
-    /// False if a replica may lack tombstones and markers, which then stay.
-    pub(super) is_fully_replicated: bool,
+    /// False if a replica may lack tombstones and markers, or retention is on hold. They then stay.
+    pub(super) drops_tombstones: bool,
 }
 
 impl Filter {
@@ -105,7 +105,7 @@ impl Filter {
     }
 
     fn has_expired(&self, horizon: Option<TimestampMs>) -> bool {
-        self.is_fully_replicated && horizon.is_some_and(|horizon| horizon <= self.now_ms)
+        self.drops_tombstones && horizon.is_some_and(|horizon| horizon <= self.now_ms)
     }
 
     fn is_last_of_producer(&self, batch: &BatchView) -> bool {

@@ -42,7 +42,7 @@ fn filter(keys: &[(&str, Offset)], latest: Offset) -> Filter {
         upper_bound: 1_000,
         now_ms: NOW_MS,
         delete_retention_ms: DAY_MS,
-        is_fully_replicated: true,
+        drops_tombstones: true,
     }
 }
 
@@ -258,8 +258,8 @@ fn expired_tombstones_and_markers_stay_until_every_replica_is_in_sync() {
         let Kept::Rebuilt(dated) = filter(&[], 50).filter(&original).unwrap().kept else {
             panic!("no delete horizon")
         };
-        for (is_fully_replicated, expected) in [(false, "same"), (true, "gone")] {
-            let mut later = Filter { now_ms: NOW_MS + 9 * DAY_MS, is_fully_replicated, ..filter(&[], 50) };
+        for (drops_tombstones, expected) in [(false, "same"), (true, "gone")] {
+            let mut later = Filter { now_ms: NOW_MS + 9 * DAY_MS, drops_tombstones, ..filter(&[], 50) };
             assert_eq!(left(&mut later, &rebuilt(&dated)), expected);
         }
     }

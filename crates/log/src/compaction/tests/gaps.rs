@@ -135,3 +135,17 @@ fn a_field_is_decoded_only_up_to_the_end_of_an_entry() {
     let decoded: Vec<_> = (0..=field.len()).filter_map(|end| Compacted::decode(&field[..end])).collect();
     assert_eq!(decoded, [purged(5), leader]);
 }
+
+#[tokio::test]
+async fn a_held_topic_keeps_its_tombstones() {
+    let world = World::new();
+    let partition = world.partition_with(compacted);
+    world.logs().set_held_topics(["*".to_owned()].into());
+    for keys in ["a b", "a!", "c"] {
+        put(&partition, NOW_MS, keys).await;
+    }
+    roll_and_clean(&world, &partition).await;
+    world.clock.advance(DAY_MS);
+    roll_and_clean(&world, &partition).await;
+    assert!(shown(&partition, 0).starts_with("1:b 2:a! 3:c"));
+}
