@@ -74,6 +74,11 @@ pub async fn run(options: &Decommission) -> Result<(), Failure> {
         // An interrupted run may have left the registration of a dedicated controller.
         if !moving.dry_run {
             job.unregister_controller().await?;
+            // A broker is listed only on the listeners that it has itself.
+            if job.sees_all_topics().await? && job.unregister_broker().await? {
+                say(&format!("Node {node} is unregistered. It had no replicas."));
+                return Ok(());
+            }
         }
         let members: BTreeSet<_> = found.snapshot.brokers.keys().chain(&quorum.voters).collect();
         say(&format!("Node {node} is not in the cluster, whose nodes are {}.", join(members, ", ")));
@@ -144,11 +149,7 @@ impl Job<'_> {
             )));
         }
         // The survey finds hidden topics in the log directories, which a node that is down does not report.
-        let probe = || survey::hidden_topics(self.cluster, vec![ANY_TOPIC.to_owned()]);
-        if snapshot.brokers.contains_key(&node)
-            && !is_up(snapshot, node)
-            && !retry_through_failover(self.cluster, probe).await?.is_empty()
-        {
+        if snapshot.brokers.contains_key(&node) && !is_up(snapshot, node) && !self.sees_all_topics().await? {
             let message = format!("Node {node} is down, and may have topics that this user cannot describe.");
             return Err(Failure::Refused { code: ErrorCode::TopicAuthorizationFailed, message });
         }
@@ -160,6 +161,11 @@ impl Job<'_> {
         let plan = plan(&snapshot, &self.goal).map_err(Failure::Failed)?;
         tiered::check(self.cluster, found, &plan.moves).await?;
         Ok((snapshot, plan))
+    }
+
+    async fn sees_all_topics(&self) -> Result<bool, Failure> {
+        let probe = || survey::hidden_topics(self.cluster, vec![ANY_TOPIC.to_owned()]);
+        Ok(retry_through_failover(self.cluster, probe).await?.is_empty())
     }
 
     /// True for a reassignment that waits for the node, which is down.
@@ -338,6 +344,15 @@ impl Job<'_> {
         }
     }
 
+    /// Returns false if it was not registered.
+    async fn unregister_broker(&self) -> Result<bool, Failure> {
+        match retry_through_failover(self.cluster, || unregister_broker(self.cluster, self.node)).await {
+            Ok(()) => Ok(true),
+            Err(failure) if failure.code() == Some(ErrorCode::BrokerIdNotRegistered) => Ok(false),
+            Err(failure) => Err(about(&format!("Cannot unregister broker {}", self.node), failure)),
+        }
+    }
+
     async fn unregister(&self, is_broker: bool) -> Result<(), Failure> {
         let node = self.node;
         // The setting outlasts the registration. Apache Kafka changes it only through the broker itself.
@@ -348,10 +363,7 @@ impl Job<'_> {
             ));
         }
         self.unregister_controller().await?;
-        match retry_through_failover(self.cluster, || unregister_broker(self.cluster, node)).await {
-            Err(failure) if failure.code() == Some(ErrorCode::BrokerIdNotRegistered) => {}
-            done => done.map_err(|failure| about(&format!("Cannot unregister broker {node}"), failure))?,
-        }
+        self.unregister_broker().await?;
         let began = Instant::now();
         loop {
             let is_listed = survey(self.cluster).await?.snapshot.brokers.contains_key(&node);

@@ -1,10 +1,13 @@
 //! Completes the settings of a node that restarts or joins a cluster: its id, the cluster id, and the controllers.
 
+use std::fs;
 use std::net::UdpSocket;
+use std::path::Path;
 use std::sync::Arc;
 
-use super::settings::Settings;
-use klamm_base::clock::Clock;
+use super::settings::{DataDirectory, Settings};
+use klamm_base::clock::{Clock, MonotonicClock as _};
+use klamm_base::process::private;
 use klamm_base::types::NodeId;
 use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
@@ -13,10 +16,15 @@ use klamm_config::listener::{self, Listener};
 use klamm_config::meta_properties::MetaProperties;
 use klamm_quorum::other_voters::{self, OtherVoter};
 use klamm_server::node::cluster::discovery::{
-    Questions, check_node_secret, find, has_node_secret, warn_if_unreachable,
+    Questions, ask_once, check_node_secret, find, has_node_secret, warn_if_unreachable,
 };
 use klamm_server::node::cluster::own_address::{Others, is_loopback, lacks_host};
 use klamm_server::node::{BrokerHandles, StartError};
+
+/// File with a `HOST:PORT` line for each controller that the node found when it joined.
+const FOUND_CONTROLLERS: &str = "bootstrap-controllers";
+/// Time that a restart waits for the controllers' addresses. The others may need this node's vote to answer.
+const ASK_TIMEOUT_MS: i64 = 2_000;
 
 /// Completes the settings from the data directory or, if that is empty, from the cluster.
 pub(super) async fn resolve(
@@ -43,8 +51,14 @@ pub(super) async fn resolve(
         return Ok(Settings { controllers: Controllers::Formatted(controllers), ..settings });
     }
     let Controllers::Bootstrap(servers) = &settings.controllers else { return Ok(settings) };
-    if owner.is_some() {
-        return Ok(settings);
+    if let Some(owner) = owner {
+        if !stored.is_empty() {
+            return Ok(settings);
+        }
+        let mut found = Box::pin(found_controllers(&settings, owner, clock)).await;
+        found.retain(|one| !servers.contains(one));
+        let controllers = Controllers::Bootstrap([&servers[..], &found].concat());
+        return Ok(Settings { controllers, ..settings });
     }
     let config = &settings.config;
     let has_options = !settings.acls.is_empty() || has_node_secret(config);
@@ -75,6 +89,36 @@ pub(super) async fn resolve(
         controllers: Controllers::Bootstrap(controllers),
         ..settings
     })
+}
+
+/// The log of a static quorum does not name its voters, and `--join` may name a broker listener, which does not serve
+/// that log. Earlier releases did not record the controllers, so their directories have to ask again.
+async fn found_controllers(settings: &Settings, owner: &MetaProperties, clock: &Clock) -> Vec<(String, u16)> {
+    if let DataDirectory::Kept(directory) = &settings.data
+        && let Ok(text) = fs::read_to_string(directory.join(FOUND_CONTROLLERS))
+    {
+        return text.lines().filter_map(|line| listener::parse_host_port(line).ok()).collect();
+    }
+    let servers = settings.config.quorum_bootstrap_servers();
+    let answer = tokio::select! {
+        answer = ask_once(&servers, &settings.config, clock) => answer,
+        () = clock.sleep_for(ASK_TIMEOUT_MS) => None,
+    };
+    let own = answer.map(|(_, found)| found).filter(|found| found.id == owner.cluster_id);
+    own.into_iter().flat_map(|found| found.controllers).map(|(_, address)| address).collect()
+}
+
+/// Records the controllers that [`resolve`] has found, so that a restart needs no other node to be up first.
+pub(super) fn record_controllers(directory: &Path, controllers: &Controllers) {
+    let Controllers::Bootstrap(servers) = controllers else { return };
+    let path = directory.join(FOUND_CONTROLLERS);
+    if path.exists() {
+        return;
+    }
+    let text: String = servers.iter().map(|(host, port)| listener::host_port(host, *port) + "\n").collect();
+    if let Err(error) = private::replace_file(&path, text.as_bytes()) {
+        klamm_base::warn!(%error, "cannot record the addresses of the controllers");
+    }
 }
 
 /// Keeps the file of the other voters up to date until the node stops.
@@ -149,6 +193,19 @@ async fn check_stored_voters(settings: &Settings, stored: &[OtherVoter]) -> Resu
             other_voters::FILE
         ))
     })
+}
+
+/// Warns a controller that finds voters neither in its log nor in its configuration. The quorum may lack a leader for
+/// that very reason, so this must not wait for metadata.
+pub(super) fn warn_without_voters(handles: &BrokerHandles) {
+    let (config, status) = (handles.metadata.broker_config(), handles.metadata.quorum().status());
+    if config.roles().controller && status.is_some_and(|status| status.voters == 0 && status.log_end > 0) {
+        klamm_base::warn!(
+            "this controller cannot vote: its metadata log has a static quorum (kraft.version 0), and \
+             controller.quorum.voters is not set. If it is one of the voters, set that key again, and keep it until \
+             klamm features upgrade --feature kraft.version=1 has succeeded"
+        );
+    }
 }
 
 /// Warns if the metadata log has other voters than the configuration. As in Kafka, the log wins.

@@ -79,8 +79,6 @@ impl Prepared {
         let owner = match &settings.data {
             DataDirectory::Kept(path) => {
                 klamm_backup::complete_restore(path, &settings.controllers)?;
-                klamm_backup::hold_at_first_start(path, &settings.config, clock.now_ms())
-                    .map_err(|error| klamm_config::ConfigError(error.to_string()))?;
                 Store::owner(path)?
             }
             DataDirectory::Temporary(_) => None,
@@ -147,8 +145,17 @@ impl Startup {
         if let Some(settings) = self.console.take() {
             prepared.console = Some(Box::pin(console::Prepared::new(settings)).await?);
         }
+        // After the checks of the options and ports, as it runs only once.
+        if let DataDirectory::Kept(path) = &prepared.settings.data {
+            klamm_backup::hold_at_first_start(path, &prepared.settings.config, self.clock.now_ms())
+                .map_err(|error| klamm_config::ConfigError(error.to_string()))?;
+        }
         self.service.opens_store();
+        let (controllers, is_on_disk) = (prepared.settings.controllers.clone(), self.memory.is_none());
         let (mut broker, topics, grants) = self.open(prepared).await?;
+        if is_on_disk && controllers != self.settings.controllers {
+            join::record_controllers(&broker.data, &controllers);
+        }
         self.service.opened(&broker.handles, &broker.progress);
         let broken = broker.broken();
         let of_quorum = self.settings.listeners.iter().find(|own| own.kind.serves_controller());
@@ -298,6 +305,7 @@ impl Broker {
         guesses_host: bool,
     ) -> Result<(), StartError> {
         let handles = &self.handles;
+        join::warn_without_voters(handles);
         handles.metadata.loaded().await?;
         join::warn_of_other_voters(handles);
         // Must precede registration, after which clients are served.

@@ -8,6 +8,7 @@ use kafka_protocol::messages::describe_quorum_response::Node;
 use kafka_protocol::messages::{DescribeAclsRequest, DescribeClusterRequest, InitProducerIdRequest};
 use kafka_protocol::protocol::StrBytes;
 
+use super::listener_names::ListenerNames;
 use crate::node::StartError;
 use crate::node::security::outbound;
 use klamm_base::clock::{Clock, MonotonicClock as _};
@@ -176,12 +177,21 @@ pub async fn cluster_id(
     config: &BrokerConfig,
     clock: &Clock,
 ) -> Option<(Address, String)> {
+    ask_once(servers, config, clock).await.map(|(address, found)| (address, found.id))
+}
+
+/// Asks each server once. Returns the first that answers, with its cluster.
+pub async fn ask_once(
+    servers: &[(String, u16)],
+    config: &BrokerConfig,
+    clock: &Clock,
+) -> Option<(Address, Cluster)> {
     for security in securities(config).ok()? {
         for (host, port) in servers {
             let address = Address { host: host.as_str().into(), port: *port };
             let peer = Peer::new(address.clone(), peer_options(clock).with_security(&security));
             if let Ok(found) = ask(&peer).await {
-                return Some((address, found.id));
+                return Some((address, found));
             }
         }
     }
@@ -230,7 +240,12 @@ pub async fn find(
             let address = Address { host: host.as_str().into(), port: *port };
             for security in &securities {
                 match Box::pin(ask_server(&address, security, questions, config.node_id, clock)).await {
-                    Ok(found) => return Ok(found),
+                    Ok((found, listeners)) => {
+                        if let Some((own, cluster)) = ListenerNames::of(config).zip(listeners) {
+                            own.check(&cluster).map_err(StartError::Join)?;
+                        }
+                        return Ok(found);
+                    }
                     Err(problem) => problems.push(problem),
                 }
             }
@@ -262,7 +277,7 @@ async fn ask_server(
     questions: Questions,
     node_id: i32,
     clock: &Clock,
-) -> Result<Cluster, Problem> {
+) -> Result<(Cluster, Option<ListenerNames>), Problem> {
     let peer = Peer::new(address.clone(), peer_options(clock).with_security(security));
     let mut found = match ask(&peer).await {
         // A plaintext listener closes a TLS connection without a word, as a server does that is not up yet.
@@ -294,7 +309,8 @@ async fn ask_server(
         )
         .into());
     }
-    Ok(found)
+    let listeners = ListenerNames::ask(&peer, found.node_ids.iter(), RESPONSE_TIMEOUT_MS).await?;
+    Ok((found, listeners))
 }
 
 /// Ids of the brokers. A new node with the id of a fenced one would take over its partitions. A

@@ -9,6 +9,7 @@ pub(crate) mod forwarding;
 pub(crate) mod identity;
 pub(crate) mod leaderless;
 pub mod lifecycle;
+mod listener_names;
 pub mod own_address;
 pub(crate) mod peers;
 pub(crate) mod reachability;

@@ -10,6 +10,7 @@ use klamm_base::types::NodeId;
 use klamm_client::{Address, Peer, PeerOptions};
 use klamm_config::BrokerConfig;
 use klamm_metadata::Image;
+use klamm_metadata::image::{BrokerImage, Endpoint};
 
 /// Connections to other brokers, opened on demand. Senders that must not wait for other requests have their own.
 pub(crate) struct Peers {
@@ -29,13 +30,16 @@ impl Peers {
         Self { listener, options, peers: Mutex::default() }
     }
 
+    /// The broker's endpoint with the configured name, or else its first one.
+    pub(super) fn endpoint<'a>(&self, broker: &'a BrokerImage) -> Option<&'a Endpoint> {
+        let named = broker.endpoints.iter().find(|e| e.listener.eq_ignore_ascii_case(&self.listener));
+        named.or_else(|| broker.endpoints.first())
+    }
+
     /// Returns the connection to a broker; `None` if the broker is not available.
     pub(crate) fn to(&self, image: &Image, id: NodeId) -> Option<Arc<Peer>> {
         let broker = image.brokers.get(&id).filter(|broker| !broker.fenced);
-        let endpoint = broker.and_then(|broker| {
-            let named = broker.endpoints.iter().find(|e| e.listener.eq_ignore_ascii_case(&self.listener));
-            named.or_else(|| broker.endpoints.first())
-        });
+        let endpoint = broker.and_then(|broker| self.endpoint(broker));
         let mut peers = self.peers.lock();
         let Some(endpoint) = endpoint else {
             peers.remove(&id);

@@ -57,6 +57,11 @@ pub(super) async fn run(handles: Arc<BrokerHandles>) {
 
 /// Describes the broker unless it answers. An address on loopback or on Docker's bridge can lead to another node.
 async fn fault(handles: &BrokerHandles, image: &Image, id: NodeId) -> Option<String> {
+    if let Some(own) = image.brokers.get(&handles.node_id).and_then(|own| handles.offset_peers.endpoint(own))
+        && image.brokers.get(&id)?.endpoint(&own.listener).is_none()
+    {
+        return Some(format!("{id} (it needs a listener named {} for replication)", own.listener));
+    }
     let peer = handles.offset_peers.to(image, id)?;
     let why = match peer.call(activity_request(&Query::default()), 0..=2, TIMEOUT_MS).await {
         Ok(answered) => {

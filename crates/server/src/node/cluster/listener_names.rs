@@ -1,0 +1,107 @@
+//! Compares the listener names of a joining broker with those of the cluster. A follower connects to the leader's
+//! listener that has the name of its own inter-broker listener.
+
+use klamm_base::types::NodeId;
+use klamm_client::admin::configs::{Kind, describe_request};
+use klamm_client::{ClientError, Peer};
+use klamm_config::BrokerConfig;
+use klamm_config::listener;
+
+const KEYS: [&str; 5] = [
+    "process.roles",
+    "listeners",
+    "controller.listener.names",
+    "inter.broker.listener.name",
+    "security.inter.broker.protocol",
+];
+
+/// Names of a broker's listeners.
+pub(super) struct ListenerNames {
+    all: Vec<String>,
+    inter_broker: String,
+}
+
+impl ListenerNames {
+    /// `None` on a dedicated controller.
+    pub(super) fn of(config: &BrokerConfig) -> Option<Self> {
+        let listeners = listener::listeners(config).ok()?;
+        let inter_broker = listener::inter_broker(config, &listeners)?.name.clone();
+        let all = listeners.into_iter().filter(|one| one.kind.serves_broker()).map(|one| one.name).collect();
+        Some(Self { all, inter_broker })
+    }
+
+    /// Asks a node that has one of these ids, as it describes only itself. `None` if it is no broker, or does not tell.
+    pub(super) async fn ask(
+        peer: &Peer,
+        ids: impl Iterator<Item = &NodeId>,
+        timeout_ms: i64,
+    ) -> Result<Option<Self>, ClientError> {
+        let ids: Vec<_> = ids.map(NodeId::to_string).collect();
+        let ids: Vec<_> = ids.iter().map(String::as_str).collect();
+        let results =
+            match peer.call(describe_request(Kind::Broker, &ids, Some(&KEYS)), 1..=4, timeout_ms).await {
+                Err(ClientError::Unsupported { .. }) => return Ok(None),
+                answer => answer?.response.results,
+            };
+        Ok(results.iter().filter(|one| one.error_code == 0).find_map(|own| {
+            let value = |key| own.configs.iter().find(|one| one.name.as_str() == key)?.value.as_deref();
+            Self::parse(KEYS.map(|key| value(key).unwrap_or_default()))
+        }))
+    }
+
+    /// Takes the values of [`KEYS`]. The rest of the node's configuration is unknown, so they cannot be validated.
+    fn parse(values: [&str; 5]) -> Option<Self> {
+        let [roles, mut all, of_controllers, named, protocol] = values.map(|list| {
+            let names = list.split(',').filter_map(|item| item.split(':').next());
+            names
+                .map(|name| name.trim().to_ascii_uppercase())
+                .filter(|name| !name.is_empty())
+                .collect::<Vec<_>>()
+        });
+        all.retain(|name| !of_controllers.contains(name));
+        let inter_broker =
+            named.iter().chain(&protocol).find(|name| all.contains(name)).or(all.first())?.clone();
+        roles.iter().any(|role| role == "BROKER").then_some(Self { all, inter_broker })
+    }
+
+    /// Fails with the fix unless each of the two brokers can follow the other.
+    pub(super) fn check(&self, cluster: &Self) -> Result<(), String> {
+        let (own, name) = (&self.inter_broker, &cluster.inter_broker);
+        if !self.all.contains(name) {
+            return Err(format!(
+                "its brokers replicate through the listener {name}, but this node only has {}. Use their listener names, \
+                 as in --listen {name}://HOST:PORT, and their listener.security.protocol.map and inter.broker.listener.name",
+                self.all.join(", ")
+            ));
+        }
+        if !cluster.all.contains(own) {
+            return Err(format!(
+                "its brokers have no listener {own}, through which this node would replicate: set inter.broker.listener.name={name}"
+            ));
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_broker_needs_the_inter_broker_listener_of_the_other() {
+        let broker = |listeners, named| {
+            ListenerNames::parse(["broker,controller", listeners, "C", named, "PLAINTEXT"]).expect("a broker")
+        };
+        let cluster = broker("C://:1, a://:2,B://[::1]:3", "");
+        for (listeners, named, may_join) in [
+            ("A://:1", "", true),
+            ("A://:1,B://:2", "B", true),
+            ("PLAINTEXT://:1,A://:2", "a", true),
+            ("A://:1,PLAINTEXT://:2", "", false),
+            ("B://:1", "", false),
+        ] {
+            assert_eq!(broker(listeners, named).check(&cluster).is_ok(), may_join, "{listeners}");
+        }
+        assert!(ListenerNames::parse(["controller", "PLAINTEXT://:1", "", "", "PLAINTEXT"]).is_none());
+    }
+}

@@ -1,0 +1,66 @@
+//! `--join` to a cluster that is defined in configuration files.
+
+use std::fs;
+use std::process::Command;
+
+use integration::cluster::{Cluster, Kind, Layout};
+use integration::{Klamm, binary};
+
+const NAMES: &str = "CLIENTS:PLAINTEXT,CONTROLLER:PLAINTEXT";
+
+fn with_named_listener(kind: Kind) -> Layout {
+    Layout { listener: "CLIENTS", ..Layout::one(kind) }
+        .with("listener.security.protocol.map", NAMES)
+        .with("inter.broker.listener.name", "CLIENTS")
+}
+
+#[test]
+fn a_node_without_the_inter_broker_listener_is_refused() {
+    let cluster = Cluster::start(with_named_listener(Kind::under_test()));
+    let data = tempfile::tempdir().expect("a directory");
+    for address in [cluster.node(1).address(), cluster.node(1).controller_address()] {
+        let refused = Klamm::spawn_in(data.path(), &["--join", &address]).expect_err("it cannot replicate");
+        assert!(refused.stderr.contains("--listen CLIENTS://HOST:PORT"), "{refused:?}");
+        assert_eq!(fs::read_dir(data.path()).expect("the directory").count(), 0);
+    }
+}
+
+#[test]
+fn a_registered_broker_without_that_listener_is_reported_and_can_be_decommissioned() {
+    let layout = Layout { roles: vec!["controller"], ..with_named_listener(Kind::Klamm) };
+    let mut cluster = Cluster::start(layout.with_extra_nodes(1, Kind::Klamm, "broker"));
+    let bootstrap = cluster.node(2).address();
+    let run = |line: &str| {
+        let done = Command::new(binary()).args(line.split(' ')).args(["-b", &bootstrap]).output();
+        String::from_utf8(done.expect("klamm can be started").stdout).expect("text")
+    };
+    // A dedicated controller does not know how the brokers replicate.
+    let mut odd = Klamm::spawn(&["--join", &cluster.node(1).controller_address(), "--override=node.id=4"]);
+    let problem = "4 (it needs a listener named CLIENTS";
+    cluster.until("the warning", |cluster| cluster.node(2).log_text().find(problem));
+    assert!(run("doctor").contains(problem));
+    odd.terminate();
+    cluster.until("the quorum to miss it", |_| run("decommission 4 --dry-run").find("Node 4 is not"));
+    assert_eq!(run("decommission 4"), "Node 4 is unregistered. It had no replicas.\n");
+    assert!(run("decommission 4").contains("not in the cluster"));
+}
+
+#[test]
+fn a_node_that_joined_a_static_quorum_restarts() {
+    let layout = Layout::one(Kind::under_test()).with_extra_nodes(1, Kind::Klamm, "broker");
+    let mut cluster = Cluster::start(layout);
+    let mut node = Klamm::spawn(&["--join", &cluster.node(2).address(), "--override=node.id=3"]);
+    let file = node.data_dir().join("bootstrap-controllers");
+    node.terminate();
+    node.restart();
+    assert!(node.stderr().contains("this controller cannot vote"), "{}", node.stderr());
+
+    // Earlier releases wrote no such file.
+    node.terminate();
+    fs::remove_file(file).expect("the file exists");
+    node.restart();
+
+    node.terminate();
+    cluster.terminate(2);
+    node.restart();
+}
