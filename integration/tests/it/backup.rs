@@ -143,6 +143,39 @@ fn a_static_quorum_comes_back_with_whole_transactions_and_its_configuration() {
 }
 
 #[test]
+fn a_restore_needs_no_unclean_election_and_readiness_awaits_the_copies() {
+    let mut cluster = Cluster::start(Layout::three(Kind::Klamm, Voters::Fixed).quick());
+    let here = cluster.scratch().to_owned();
+    cluster.routes().create_topic("orders", 1, 3, &[]);
+    write(&cluster.routes(), "orders", 0, 0);
+    cluster.await_all_in_sync();
+    run(&here, &format!("backup copy -b {}", cluster.node(1).address()));
+    (1..=3).for_each(|id| cluster.kill9(id));
+    (1..=3).for_each(|id| cluster.wipe(id));
+    run(&here, &format!("restore copy --config {}", cluster.node(1).properties().display()));
+    cluster.launch(1);
+    cluster.until("it to listen", |cluster| TcpStream::connect(cluster.node(1).controller_address()).ok());
+    // Its first fetch outlasts the test, as if it had much to copy.
+    let slow = ["fetch.min.bytes", "fetch.wait.max.ms", "lag.time.max.ms", "socket.timeout.ms"];
+    cluster.node_mut(3).options = slow.map(|key| format!("--override=replica.{key}=900000")).into();
+    (2..=3).for_each(|id| cluster.launch(id));
+    let get = |cluster: &Cluster, id, path| {
+        http::call("GET", &format!("{}/{path}", cluster.node(id).admin_url()), None).ok()
+    };
+    cluster.until("one copy", |cluster| {
+        let is_copied = cluster.routes_to([3]).partitions("orders")?.first()?.in_sync.len() == 2;
+        (is_copied && get(cluster, 3, "readyz")?.status == 200).then_some(())
+    });
+    let is_clean = (1..=3).all(|id| {
+        get(&cluster, id, "metrics").expect("metrics").body.contains("uncleanleaderelections_total 0\n")
+    });
+    let status = get(&cluster, 3, "readyz?include=in-sync").expect("a response").status;
+    assert_eq!((is_clean, status), (true, 503));
+    cluster
+        .until("node 2", |cluster| get(cluster, 2, "readyz?include=in-sync").filter(|one| one.status == 200));
+}
+
+#[test]
 fn a_backup_under_load_has_whole_transactions_with_their_offsets() {
     let scratch = tempfile::tempdir().expect("a directory");
     let here = scratch.path();

@@ -128,8 +128,9 @@ async fn ready(State(admin): State<Arc<Admin>>, RawQuery(query): RawQuery) -> Re
     let suffices = if may_be_full { Health::accepts_metadata } else { Health::accepts_records };
     let why_behind = || {
         let is_excused = may_be_full && !broker.logs.store().health().borrow().accepts_records();
+        let min_isr = broker.metadata.broker_config().min_insync_replicas;
         (pairs.contains(&IN_SYNC) && !is_excused)
-            .then(|| why_not_in_sync(&broker.metadata.image(), broker.node_id))?
+            .then(|| why_not_in_sync(&broker.metadata.image(), broker.node_id, min_isr))?
     };
     match admin.progress.why_not_ready_for(broker, suffices).or_else(why_behind) {
         None => "ready\n".into_response(),

@@ -39,7 +39,8 @@ pub fn register(context: &mut Context<'_>, registration: &Registration) -> Decis
     let mut records = Vec::new();
     if same_life.is_none() {
         let last = registration.previous_broker_epoch;
-        let kept = registration.kept_everything || existing.is_some_and(|broker| broker.epoch == last);
+        let kept = registration.kept_everything
+            || existing.map_or_else(|| is_restored(context, registration), |broker| broker.epoch == last);
         let event = if kept { BrokerEvent::Failed(id) } else { BrokerEvent::LostRecords(id) };
         let goes_on = |partition: &PartitionImage| registration.kept_everything && partition.replicas == [id];
         records.extend(leaders::updates(context, event, goes_on));
@@ -64,6 +65,16 @@ pub fn register(context: &mut Context<'_>, registration: &Registration) -> Decis
     context.soft.heartbeats.registered(id, broker_epoch, offset);
     records.push(record.into());
     Decision { records, reply: Ok(broker_epoch) }
+}
+
+/// Only a restore makes an unregistered broker a leader. The directory that it wrote has accepted no record since, so it
+/// has all that this cluster ever had.
+fn is_restored(context: &Context<'_>, registration: &Registration) -> bool {
+    let id = registration.broker_id;
+    context.image.topics.iter().flat_map(|topic| topic.partitions()).any(|(_, partition)| {
+        partition.leader == id
+            && partition.directory(id).is_some_and(|own| registration.log_dirs.contains(&own))
+    })
 }
 
 fn metadata_version(context: &Context<'_>) -> i16 {

@@ -15,7 +15,7 @@ use klamm_config::dynamic::RELEASE_RETENTION;
 use klamm_config::listener::host_port;
 use klamm_log::Partition;
 use klamm_metadata::controller::topics::spread_replicas;
-use klamm_metadata::image::{BrokerImage, ConfigResource};
+use klamm_metadata::image::{BrokerImage, ConfigResource, Image, TopicImage};
 use klamm_security::acl::{CLUSTER, ResourceType};
 use klamm_security::tls::Validity;
 
@@ -33,10 +33,7 @@ pub fn of_cluster(broker: &BrokerHandles, sees: Sees<'_>) -> Vec<Finding> {
     let is_up = |id| image.brokers.get(&id).is_some_and(|one| !one.fenced);
     let mut partitions = Partitions::default();
     for topic in image.topics.iter().filter(|topic| sees(ResourceType::Topic, &topic.name)) {
-        // Resolving the whole configuration of every topic would cost many times as much.
-        let own = image.config(&ConfigResource::topic(Arc::clone(&topic.name)));
-        let own = own.and_then(|values| values.get("min.insync.replicas")?.trim().parse().ok());
-        let min_isr = usize::try_from(own.unwrap_or(config.min_insync_replicas)).unwrap_or(1);
+        let min_isr = min_isr(&image, topic, config.min_insync_replicas);
         for (index, one) in topic.partitions() {
             let (has_leader, replicas, isr) = (is_up(one.serving_leader()), &one.replicas, &one.isr);
             let offline = &replicas.iter().copied().filter(|id| !is_up(*id)).collect::<Vec<_>>();
@@ -66,6 +63,13 @@ pub fn of_cluster(broker: &BrokerHandles, sees: Sees<'_>) -> Vec<Finding> {
         problems.extend(few_voters(broker).filter(|_| sees(ResourceType::Cluster, CLUSTER)));
     }
     problems
+}
+
+/// Resolving the whole configuration of every topic would cost many times as much.
+pub(super) fn min_isr(image: &Image, topic: &TopicImage, default: i32) -> usize {
+    let own = image.config(&ConfigResource::topic(Arc::clone(&topic.name)));
+    let own = own.and_then(|values| values.get("min.insync.replicas")?.trim().parse().ok());
+    usize::try_from(own.unwrap_or(default)).unwrap_or(1)
 }
 
 fn held_topics(broker: &BrokerHandles, sees: Sees<'_>) -> Option<Finding> {

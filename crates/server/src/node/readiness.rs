@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
-use super::BrokerHandles;
+use super::{BrokerHandles, problems};
 use klamm_base::types::NodeId;
 use klamm_metadata::image::{BrokerImage, Image, NO_LEADER, PartitionImage};
 use klamm_quorum::Leaderless;
@@ -86,17 +86,22 @@ impl Progress {
 }
 
 /// Reason why the next node of a rolling restart has to wait for this one. It names no topic, as probes need no login.
-pub fn why_not_in_sync(image: &Image, node: NodeId) -> Option<String> {
-    let partitions = image.topics.iter().flat_map(|topic| topic.partitions());
-    let count = partitions.filter(|(_, partition)| is_catching_up(partition, node)).count();
+pub fn why_not_in_sync(image: &Image, node: NodeId, default_min_isr: i32) -> Option<String> {
+    let behind = image.topics.iter().flat_map(|topic| {
+        let min_isr = problems::min_isr(image, topic, default_min_isr);
+        topic.partitions().filter(move |(_, partition)| is_catching_up(partition, node, min_isr))
+    });
+    let count = behind.count();
     (count > 0).then(|| format!("{count} replica(s) of this node are not in sync"))
 }
 
-/// No partition relies on a replica that is still being added, and nothing can be fetched without a leader.
-fn is_catching_up(partition: &PartitionImage, node: NodeId) -> bool {
+/// A partition relies on a replica that is still being added only if it has too few others, as after a restore.
+/// Nothing can be fetched without a leader.
+fn is_catching_up(partition: &PartitionImage, node: NodeId, min_isr: usize) -> bool {
+    let established = partition.replicas.len().saturating_sub(partition.adding_replicas.len());
     partition.replicas.contains(&node)
         && !partition.isr.contains(&node)
-        && !partition.adding_replicas.contains(&node)
+        && (established < min_isr || !partition.adding_replicas.contains(&node))
         && partition.leader != NO_LEADER
 }
 
@@ -161,15 +166,16 @@ mod tests {
     };
 
     #[test]
-    fn a_node_waits_only_for_established_replicas_that_have_a_leader() {
+    fn a_node_waits_only_for_needed_replicas_that_have_a_leader() {
         let mut model = klamm_metadata::controller::testing::Model::with_brokers(&[1]);
         let id = model.create(klamm_metadata::command::NewTopic::with_defaults("t")).expect("a topic");
-        assert_eq!(why_not_in_sync(&model.image, 1), None);
+        assert_eq!(why_not_in_sync(&model.image, 1, 1), None);
         let created = model.image.topics.by_id(id).and_then(|topic| topic.partition(0)).expect("a partition");
         let partition =
             PartitionImage { replicas: vec![1, 2, 3], adding_replicas: vec![3], ..created.clone() };
-        assert_eq!([1, 2, 3, 4].map(|node| is_catching_up(&partition, node)), [false, true, false, false]);
-        assert!(!is_catching_up(&PartitionImage { leader: NO_LEADER, ..partition }, 2));
+        assert_eq!([1, 2, 3, 4].map(|node| is_catching_up(&partition, node, 2)), [false, true, false, false]);
+        assert!(is_catching_up(&partition, 3, 3));
+        assert!(!is_catching_up(&PartitionImage { leader: NO_LEADER, ..partition }, 2, 2));
     }
 
     #[test]
