@@ -305,6 +305,18 @@ fn with_two_hyphens(command: &Command, argument: &OsString) -> OsString {
     if is_long { OsString::from(format!("-{}", argument.display())) } else { argument.clone() }
 }
 
+/// Kafka's scripts want the connection's options before a subcommand, but klamm's commands take them anywhere.
+fn move_connection_first(arguments: &mut [OsString]) {
+    for name in ["-b", "--bootstrap-server", "--bootstrap-controller", "--command-config"] {
+        let is_option = |one: &OsString| one.to_string_lossy().split('=').next() == Some(name);
+        let Some(at) = arguments.iter().position(is_option) else { continue };
+        let length = if arguments[at] == name { 2 } else { 1 };
+        if let Some(start) = arguments.get_mut(..at + length) {
+            start.rotate_right(length);
+        }
+    }
+}
+
 fn parse_and_run<T: Tool>(entry: &Entry, called: Called, arguments: &[OsString]) -> i32 {
     if arguments.iter().any(|argument| argument == "--version") {
         // A closed standard output has no reader.
@@ -332,12 +344,8 @@ fn parse_and_run<T: Tool>(entry: &Entry, called: Called, arguments: &[OsString])
         synonym.map_or(argument, |(_, other)| OsString::from(other))
     });
     let mut line: Vec<_> = [OsString::from(command.get_name())].into_iter().chain(line).collect();
-    // Kafka wants the cluster before a subcommand, but `-b` may be anywhere.
-    if has_subcommands
-        && !is_script
-        && let Some(at) = line.windows(2).position(|pair| pair[0] == "-b")
-    {
-        line[1..at + 2].rotate_right(2);
+    if has_subcommands && !is_script {
+        move_connection_first(&mut line[1..]);
     }
     let parse = |command| options::parse(command, line.clone());
     let matches = if is_script { parse(command) } else { parse_with_default_cluster(command, parse) };

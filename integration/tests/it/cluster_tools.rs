@@ -311,3 +311,19 @@ fn kafka_tools_manage_a_cluster() {
     voters_leave_and_come(&mut cluster);
     brokers_come_and_are_unregistered(&mut cluster);
 }
+
+#[test]
+fn connection_options_may_follow_a_subcommand() {
+    let broker = integration::Klamm::spawn(&[]);
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, format!("bootstrap.servers={}", broker.bootstrap())).expect("the file is writable");
+    let file = file.path().display();
+    for line in [
+        format!("transactions list --command-config {file}"),
+        format!("metadata-quorum describe --command-config={file} --status"),
+        format!("features describe --bootstrap-server {} --command-config {file}", broker.bootstrap()),
+    ] {
+        let done = std::process::Command::new(integration::binary()).args(line.split(' ')).output();
+        assert!(done.as_ref().is_ok_and(|done| done.status.success()), "{line}: {done:?}");
+    }
+}
