@@ -11,6 +11,10 @@ use klamm_base::types::NodeId;
 const NAMES_MAX: usize = 5;
 const CRITICAL: &str = "critical";
 const WARNING: &str = "warning";
+const CATCH_UP: &str = "Bring back the replicas that are out of sync.";
+const ADD_REPLICAS: &str = "A topic needs more replicas than its `min.insync.replicas`: with three brokers, run \
+                            `klamm rebalance --replication-factor 3`. That needs disk space, so check with `--dry-run` first.";
+const LOWER_MIN_ISR: &str = "Set `min.insync.replicas` below the number of the topic's replicas.";
 
 macro_rules! kinds {
     ($($kind:ident = $name:literal, $severity:ident;)*) => {
@@ -143,6 +147,7 @@ pub struct Replication<'a> {
 struct Dependents<'a> {
     lost: BTreeSet<&'a str>,
     stopped: BTreeSet<&'a str>,
+    fixes: BTreeSet<&'static str>,
 }
 
 /// Collects the problems of partitions.
@@ -173,11 +178,18 @@ impl<'a> Partitions<'a> {
         if isr.len() < needed {
             self.refusing.add(format_args!("{topic}-{index}"));
         }
-        if let [only] = isr {
-            self.dependents.entry(*only).or_default().lost.insert(topic);
-        } else if isr.len() == needed {
-            for id in isr {
-                self.dependents.entry(*id).or_default().stopped.insert(topic);
+        if isr.len() != 1 && isr.len() != needed {
+            return;
+        }
+        for id in isr {
+            let Dependents { lost, stopped, fixes } = self.dependents.entry(*id).or_default();
+            let topics = if isr.len() == 1 { lost } else { stopped };
+            topics.insert(topic);
+            if isr.len() < replicas.len() {
+                fixes.insert(CATCH_UP);
+            }
+            if replicas.len() <= min_isr.max(1) {
+                fixes.insert(if replicas.len() < 3 { ADD_REPLICAS } else { LOWER_MIN_ISR });
             }
         }
     }
@@ -213,9 +225,6 @@ impl<'a> Partitions<'a> {
 
     /// What the loss of each node would do.
     pub fn risks(&self) -> Vec<Finding> {
-        let fix = "Bring back the replicas that are out of sync. A topic needs more replicas than its `min.insync.replicas`: \
-                   with three brokers, run `klamm rebalance --replication-factor 3`. That needs disk space, so check with \
-                   `--dry-run` first.";
         let effect = |verb: &str, topics: &BTreeSet<&str>| {
             // Internal topics come last, so that they do not displace the user's own.
             let (internal, own): (Vec<&str>, Vec<&str>) =
@@ -224,11 +233,12 @@ impl<'a> Partitions<'a> {
             own.iter().chain(&internal).for_each(|name| names.add(name));
             (!names.is_empty()).then(|| format!("{verb} {names}"))
         };
-        let risks = self.dependents.iter().map(|(id, Dependents { lost, stopped })| {
+        let risks = self.dependents.iter().map(|(id, Dependents { lost, stopped, fixes })| {
+            let fix = fixes.iter().copied().collect::<Vec<_>>().join(" ");
             let effects = [effect("lose records of", lost), effect("stop writes with acks=all to", stopped)];
             let effects = effects.into_iter().flatten().collect::<Vec<_>>().join(", and would ");
             Kind::SinglePointOfFailure
-                .found(format!("Losing node {id} would {effects}."), fix)
+                .found(format!("Losing node {id} would {effects}."), &fix)
                 .titled(format!("Node {id} is a single point of failure"))
         });
         risks.collect()
@@ -252,6 +262,19 @@ mod tests {
             .chain(partitions.risks())
             .map(|one| one.problem.cause)
             .collect()
+    }
+
+    #[test]
+    fn only_a_topic_with_too_few_replicas_is_advised_to_get_more() {
+        let fix = |replicas: &[NodeId], isr: &[NodeId], min_isr| {
+            let mut partitions = Partitions::default();
+            partitions.add("t", 0, Replication { has_leader: true, replicas, isr, offline: &[], min_isr });
+            partitions.risks().remove(0).problem.fix
+        };
+        assert_eq!(fix(&[1, 2, 3], &[1, 2], 2), CATCH_UP);
+        assert_eq!(fix(&[1, 2, 3], &[1, 2, 3], 3), LOWER_MIN_ISR);
+        assert_eq!(fix(&[1], &[1], 1), ADD_REPLICAS);
+        assert_eq!(fix(&[1, 2], &[1], 2), format!("{ADD_REPLICAS} {CATCH_UP}"));
     }
 
     #[test]

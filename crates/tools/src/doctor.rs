@@ -1,5 +1,6 @@
 //! `klamm doctor`: connects as a client does, follows the address of each broker, and says what to change.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use tokio::net::lookup_host;
 
 use super::options::join;
 use super::{FAILED, Output};
-use klamm_activity::problems::{Partitions, Replication};
+use klamm_activity::problems::{self, Finding, Partitions, Replication};
 use klamm_activity::{Query, Report};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
@@ -70,8 +71,13 @@ impl Run for Doctor {
                 )
                 .into());
             }
-            problems
-                .extend(examine(&Address { host: host.into(), port }, &options, &mut reports, output).await?);
+            for problem in
+                examine(&Address { host: host.into(), port }, &options, &mut reports, output).await?
+            {
+                if !problems.contains(&problem) {
+                    problems.push(problem);
+                }
+            }
         }
         for problem in problems.iter().chain(&reports.problems) {
             writeln!(output, "{problem}")?;
@@ -101,6 +107,11 @@ impl Run for Doctor {
 #[derive(Default)]
 struct Reports {
     problems: Vec<Problem>,
+    /// Nodes that were asked, and kinds of partition problems that were found, by cluster id. Their details change from
+    /// one bootstrap address to the next.
+    nodes: BTreeSet<(String, NodeId)>,
+    kinds: Vec<(String, problems::Kind)>,
+    summaries: BTreeSet<String>,
     are_denied: bool,
     are_missing: bool,
     is_strict: bool,
@@ -171,10 +182,12 @@ async fn examine(
         }
     };
     let brokers = &first.metadata.brokers;
+    let cluster = first.metadata.cluster_id.as_deref().unwrap_or_default();
     let follow = brokers.iter().map(|broker| first.follow(broker, address, options));
     let (mut problems, mut asked) = (Vec::new(), Vec::new());
     for (broker, visit) in brokers.iter().zip(join_all(follow).await) {
         match visit {
+            Ok(_) if !reports.nodes.insert((cluster.to_owned(), broker.node_id.0)) => {}
             Ok(visit) => asked.push(async move { (broker.node_id.0, visit.report().await) }),
             Err(problem) => problems.push(problem),
         }
@@ -196,12 +209,21 @@ async fn examine(
             fix: "Wait until one has started, or look at its log".to_owned(),
         });
     }
-    problems.extend(partition_problems(&address.to_string(), &first.metadata.topics));
-    if problems.is_empty() {
-        let ids = join(brokers.iter().map(|broker| broker.node_id.0), ", ");
-        let cluster = first.metadata.cluster_id.as_deref().unwrap_or_default();
+    let of_partitions = partition_problems(&address.to_string(), &first.metadata.topics);
+    for found in &of_partitions {
+        let kind = (cluster.to_owned(), found.kind);
+        if !reports.kinds.contains(&kind) {
+            reports.kinds.push(kind);
+            problems.push(Problem::with_prefix("", &found.problem));
+        }
+    }
+    if problems.is_empty() && of_partitions.is_empty() {
+        let ids = join(brokers.iter().map(|broker| broker.node_id.0).collect::<BTreeSet<_>>(), ", ");
         let start = if reports.are_flawed() { "Clients" } else { "All is well: clients" };
-        writeln!(output, "{start} reach every broker of cluster {cluster} ({ids}).")?;
+        let summary = format!("{start} reach every broker of cluster {cluster} ({ids}).");
+        if reports.summaries.insert(summary.clone()) {
+            writeln!(output, "{summary}")?;
+        }
     }
     Ok(problems)
 }
@@ -393,7 +415,7 @@ async fn mechanisms(address: &Address, options: &PeerOptions) -> Option<String> 
     Some(join(names, ", ")).filter(|names| !names.is_empty())
 }
 
-fn partition_problems(address: &str, topics: &[MetadataResponseTopic]) -> Vec<Problem> {
+fn partition_problems(address: &str, topics: &[MetadataResponseTopic]) -> Vec<Finding> {
     let ids = |ids: &Vec<BrokerId>| ids.iter().map(|id| id.0).collect::<Vec<_>>();
     let mut partitions = Partitions::default();
     for topic in topics {
@@ -406,7 +428,7 @@ fn partition_problems(address: &str, topics: &[MetadataResponseTopic]) -> Vec<Pr
             partitions.add(name, one.partition_index, state);
         }
     }
-    partitions.failures(address).iter().map(|found| Problem::with_prefix("", &found.problem)).collect()
+    partitions.failures(address)
 }
 
 #[cfg(test)]
@@ -448,7 +470,8 @@ mod tests {
             "b:9092",
             &[topic([partition(0, -1, &[2])].into_iter().chain(lagging).collect())],
         );
-        let shown: Vec<_> = problems.iter().map(ToString::to_string).collect();
+        let shown: Vec<_> =
+            problems.iter().map(|found| Problem::with_prefix("", &found.problem).to_string()).collect();
         assert_eq!(
             shown,
             [

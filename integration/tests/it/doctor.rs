@@ -64,6 +64,13 @@ fn a_single_point_of_failure_is_a_warning_only_in_a_cluster() {
     has(&shown, &[&format!("Warning: Losing node {owner} would lose records of orders.")]);
     assert!(shown.matches("Losing").count() == 1 && !shown.contains("All is well"), "{shown}");
     doctor(&[&cluster.bootstrap(), "--strict"], 1);
+    assert_eq!(shown.matches("reach every broker").count(), 1, "{shown}");
+
+    let all = cluster.bootstrap();
+    cluster.terminate(owner);
+    let shown =
+        cluster.until("the outage", |_| Some(doctor(&[&all], 1)).filter(|shown| shown.contains("no leader")));
+    assert_eq!(shown.matches("no leader").count(), 1, "{shown}");
 }
 
 fn await_problem(cluster: &mut Cluster, id: i32, kind: &str, count: u32) {
