@@ -25,7 +25,11 @@ async fn expired_segments_and_orphans_stay_for_the_preservation_time_after_a_fau
         world.faults.inject(fault, after);
         world.round().await;
         let is_reached = world.faults.heal();
-        assert_eq!((world.round().await, manifests(&world).await), (Some(Ok(())), before + 1), "and the active one");
+        assert_eq!(
+            (world.round().await, manifests(&world).await),
+            (Some(Ok(())), before + 1),
+            "and the active one"
+        );
         assert!(world.view().all().all(|one| one.state == State::Deleting));
         world.clock.advance(PRESERVE_MS);
         assert_eq!((world.round().await, manifests(&world).await), (Some(Ok(())), 0));

@@ -71,7 +71,10 @@ fn an_older_backup_is_restored_and_the_series_continues() {
     let broker = restored.serve(&[]);
     check_records(&mut connect(broker.bootstrap()), "orders", 0..20);
     // Deleting the older backup must leave the files that the newer one shares.
-    klamm(&format!("backup {location} --keep 2 --take-over {newer} --bootstrap-server {}", broker.bootstrap()));
+    klamm(&format!(
+        "backup {location} --keep 2 --take-over {newer} --bootstrap-server {}",
+        broker.bootstrap()
+    ));
     let list = klamm(&format!("backup {location} --list"));
     assert!(list.contains(&newer) && !list.contains(&older), "{list}");
     klamm(&format!("backup {location} --verify --id {newer}"));
