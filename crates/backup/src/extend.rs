@@ -200,7 +200,7 @@ fn add_topics(remote: &Remote<'_>, image: &mut Image, manifest: &Manifest, kept:
             Some(known) => {
                 let has_all = known.id != topic.id || known.partition_count() <= topic.partition_count();
                 is_newer
-                    && continues
+                    && (continues || known.id == topic.id)
                     && has_all
                     && remote.image.is_tiered(&topic.name)
                     && !kept.iter().any(|name| **name == *topic.name)

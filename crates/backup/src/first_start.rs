@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::error::{BackupError, Result, at};
 use crate::layout::{self, AGES};
 use crate::repair::{Repairs, Reset, commit_all, logs_of};
-use crate::retention::{Ages, hold_expired};
+use crate::retention::{FirstSegments, hold_expired};
 use klamm_base::process::private;
 use klamm_base::types::TimestampMs;
 use klamm_config::BrokerConfig;
@@ -15,11 +15,11 @@ use klamm_metadata::recover::{Recovery, ShortList};
 use klamm_metadata::snapshot;
 use klamm_quorum::offline::OfflineLog;
 
-pub(crate) fn prepare(data: &Path, ages: &Ages) -> Result<()> {
+pub(crate) fn prepare(data: &Path, ages: &FirstSegments) -> Result<()> {
     private::replace_file(&data.join(AGES), serde_json::json!(ages).to_string().as_bytes()).map_err(at(data))
 }
 
-/// Holds expired records and renews committed offsets, if this is the first start of a restored node.
+/// Holds expired records and renews committed offsets, at every attempt to start a restored node until its quorum has run.
 ///
 /// # Errors
 /// If the directory cannot be read or written.
@@ -33,14 +33,14 @@ pub fn hold_at_first_start(data: &Path, config: &BrokerConfig, now_ms: Timestamp
     let opened = Recovery::examine(data, &Controllers::ThisNode)?;
     let (mut image, store) = (opened.original_image().clone(), opened.logs().store().clone());
     let logs = logs_of(&image, opened.logs());
-    let expired = hold_expired(&mut image, (store.properties().node_id, config), &logs, &ages, now_ms)?;
     let renewal = Repairs::plan_with(&image, &logs, Reset::Contradicted, &[], Some(now_ms))?;
+    let expired =
+        hold_expired(&mut image, (store.properties().node_id, config), (&logs, &renewal), &ages, now_ms)?;
     drop((logs, opened));
     store.close()?;
     drop(store);
     let values = snapshot::values(&image).map_err(|problem| BackupError::Failed(problem.to_string()))?;
     let log = OfflineLog::open(data)?;
-    // An earlier release may have run the node, and left the file.
     if log.amend_start(values.into_iter())? {
         renewal.apply(&image, log.logs())?;
         commit_all(&image, log.logs())?;
@@ -53,6 +53,11 @@ pub fn hold_at_first_start(data: &Path, config: &BrokerConfig, now_ms: Timestamp
             );
         }
     }
-    log.logs().store().close()?;
-    layout::remove(&file).map_err(at(&file))
+    Ok(log.logs().store().close()?)
+}
+
+/// Spares later starts the work of [`hold_at_first_start`], which has no effect any more.
+pub fn finish_first_start(data: &Path) {
+    // After a failure, the next start tries again.
+    let _ = layout::remove(&data.join(AGES));
 }

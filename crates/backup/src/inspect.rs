@@ -44,8 +44,7 @@ pub(crate) fn list(repository: &Repository, access: Access<'_>) -> Result<Table>
         if !lacks.is_empty() && noted.insert(state.name()) {
             table.notes += &format!("Backup {id}: {lacks}");
         }
-        if access.url.is_some() && manifest.files().all(|file| !file.is_checked) && noted.insert("unchecked")
-        {
+        if tier.is_some() && manifest.files().all(|file| !file.is_checked) && noted.insert("unchecked") {
             table.notes +=
                 &format!("Backup {id} is of an earlier release: only --verify checks its tiered records.\n");
         }

@@ -68,5 +68,5 @@ pub mod wire;
 pub use checkpoints::Checkpoints;
 pub use command::{COMMANDS, RestoreSources};
 pub use error::BackupError;
-pub use first_start::hold_at_first_start;
+pub use first_start::{finish_first_start, hold_at_first_start};
 pub use founding::{Member, complete_restore};

@@ -17,7 +17,6 @@ use crate::outcome::{Backed, Outcome, Stored};
 use crate::pace::Pace;
 use crate::repair::{Logs, Repairs, Reset};
 use crate::repository::Repository;
-use crate::retention::Ages;
 use crate::source::{self, Flawed, Placement};
 use crate::target::{NewDataDirectory, STAGING};
 use crate::verdict::{State, Verdict};
@@ -123,11 +122,16 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
     let config = order.member.map(|member| member.config.clone()).unwrap_or_default();
     let defaults = backed.as_ref().map(|backed| &backed.manifest.nodes[0].topic_defaults);
     let defaults = defaults.or(remote.as_ref().map(|remote| &remote.defaults)).cloned().unwrap_or_default();
-    let ages =
-        &Ages { source_ms, remote: extension.as_ref().map(|one| one.oldest.clone()).unwrap_or_default() };
+    let ages = &extension.as_ref().map(|one| one.oldest.clone()).unwrap_or_default();
     let stored = Stored {
         defaults: defaults::restore(&mut image, &defaults, &config)?,
-        expired: retention::hold_expired(&mut image, (identity.node_id, &config), &logs, ages, now_ms)?,
+        expired: retention::hold_expired(
+            &mut image,
+            (identity.node_id, &config),
+            (&logs, &repairs),
+            ages,
+            now_ms,
+        )?,
     };
 
     if let Some(target) = target {

@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Result;
 use crate::founding::set_for_cluster;
-use crate::repair::Logs;
-use klamm_base::types::{NodeId, TimestampMs};
+use crate::repair::{Logs, PartitionKey, Repairs};
+use klamm_base::types::{NodeId, Offset, TimestampMs};
 use klamm_config::dynamic::{RELEASE_RETENTION, RETENTION_HOLD};
 use klamm_config::{BrokerConfig, TopicConfig};
-use klamm_metadata::image::may_be_tiered;
 use klamm_metadata::recover::{ShortList, broker_config};
 use klamm_metadata::{ConfigResource, Image};
+use klamm_storage::Key;
 
 /// A longer list does not fit into a metadata record, and becomes `*`.
 const LIST_BYTES_MAX: usize = 32_000;
@@ -39,12 +39,20 @@ impl Oldest {
 /// Of the logs that begin in tiered storage, by their names.
 pub(crate) type FirstSegments = BTreeMap<String, Oldest>;
 
-/// What the restored store does not tell about the age of its records.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Ages {
-    /// Time of the backup or snapshot.
-    pub source_ms: TimestampMs,
-    pub remote: FirstSegments,
+/// Returns the logs in which a group has yet to read cleaned records. The cleaner has set the expiry of their tombstones,
+/// and that time has kept running in the backup.
+fn with_unread_tombstones(image: &Image, logs: &Logs, repairs: &Repairs) -> Result<BTreeSet<PartitionKey>> {
+    let mut found = BTreeSet::new();
+    for ((_, topic, number), offset) in &repairs.committed {
+        let Some(log) = image.topics.get(topic).and_then(|topic| logs.get(&(topic.id, *number))) else {
+            continue;
+        };
+        let stored = log.shared.store.get(&Key::CleanerCheckpoint { partition: log.id() })?;
+        if stored.and_then(|value| Some(Offset::from_be_bytes(*value.first_chunk()?))) > Some(*offset) {
+            found.insert((log.topic_id(), *number));
+        }
+    }
+    Ok(found)
 }
 
 /// Reports the hold of these partitions, if there are any.
@@ -66,8 +74,8 @@ pub(crate) fn warn(output: &mut (dyn Write + Send), expired: &[String]) -> io::R
 pub(crate) fn hold_expired(
     image: &mut Image,
     (node, config): (NodeId, &BrokerConfig),
-    logs: &Logs,
-    ages: &Ages,
+    (logs, repairs): (&Logs, &Repairs),
+    remote: &FirstSegments,
     now_ms: TimestampMs,
 ) -> Result<Vec<String>> {
     let local = |key| {
@@ -80,19 +88,17 @@ pub(crate) fn hold_expired(
         let timestamp_ms = segments.next()?.largest_timestamp;
         Some(Oldest { timestamp_ms, later_bytes: Some(segments.map(|one| one.bytes).sum()) })
     };
+    let unread = with_unread_tombstones(image, logs, repairs)?;
     let none = BTreeMap::new();
     let stored = |resource: ConfigResource| image.config(&resource).map_or(&none, |values| &**values);
     let broker = broker_config(image, config, node);
     let (mut names, mut held) = (Vec::new(), BTreeSet::from_iter(broker.held_topics()));
     for topic in image.topics.iter() {
         let config = TopicConfig::resolve(stored(ConfigResource::topic(&*topic.name)), &broker);
-        // Groups get `delete.retention.ms` to read a tombstone. The internal topics have no groups.
-        let drops_tombstones = config.compacts()
-            && may_be_tiered(&topic.name)
-            && now_ms.saturating_sub(ages.source_ms) > config.delete_retention_ms;
         for (number, _) in topic.partitions() {
             let name = format!("{}-{number}", topic.name);
-            let first = ages.remote.get(&name).copied().or_else(|| local((topic.id, number)));
+            let first = remote.get(&name).copied().or_else(|| local((topic.id, number)));
+            let drops_tombstones = config.compacts() && unread.contains(&(topic.id, number));
             if first.is_some_and(|first| drops_tombstones || first.is_expired(&config, now_ms)) {
                 names.push(name);
                 held.insert(&topic.name);

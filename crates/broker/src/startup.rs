@@ -145,7 +145,6 @@ impl Startup {
         if let Some(settings) = self.console.take() {
             prepared.console = Some(Box::pin(console::Prepared::new(settings)).await?);
         }
-        // After the checks of the options and ports, as it runs only once.
         if let DataDirectory::Kept(path) = &prepared.settings.data {
             klamm_backup::hold_at_first_start(path, &prepared.settings.config, self.clock.now_ms())
                 .map_err(|error| klamm_config::ConfigError(error.to_string()))?;
@@ -170,6 +169,7 @@ impl Startup {
             broker.shutdown().await;
             return Err(error);
         }
+        klamm_backup::finish_first_start(&broker.data);
         broker.progress.set_started();
         broker.started_in = began.elapsed();
         Ok(broker)

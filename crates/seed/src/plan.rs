@@ -352,7 +352,7 @@ fn skipped(topic: &str, reason: &str) -> String {
     }
     format!(
         "{text}. To load them, as after the topic was deleted by mistake: (1) stop its producers and consumers; \
-         (2) to keep its present records, save them with klamm dump DIR --topic {topic}, and append the lines of that \
+         (2) to keep its present records, save them with klamm dump DIR --strict --topic {topic}, and append the lines of that \
          .jsonl file to the seed's records, without \"partition\" if the number of partitions differs; \
          (3) delete the topic; (4) seed again"
     )

@@ -119,21 +119,10 @@ fn the_first_start_holds_what_its_own_configuration_would_delete() {
     assert!(!report_of(&running).contains("hold"));
     let config =
         klamm_config::BrokerConfig::from_static([("log.retention.hours".into(), "1".into())].into()).unwrap();
-    crate::hold_at_first_start(&running.path("restored"), &config, 3_602_000).unwrap();
-    let node = running.runtime.block_on(Node::start(&running.path("restored")));
-    assert!(node.logs.get(running.log.topic_id(), 0).unwrap().is_held());
-}
-
-#[test]
-fn a_compacted_topic_is_held_once_its_backup_is_older_than_its_tombstones_may_be() {
-    let running = Running::with(&[("log.cleanup.policy", "compact")]);
-    assert!(!report_of(&running).contains("hold"));
-    crate::hold_at_first_start(
-        &running.path("restored"),
-        &klamm_config::BrokerConfig::default(),
-        i64::MAX / 2,
-    )
-    .unwrap();
+    // The first attempt is early, and fails.
+    for now_ms in [2_000, 3_602_000] {
+        crate::hold_at_first_start(&running.path("restored"), &config, now_ms).unwrap();
+    }
     let node = running.runtime.block_on(Node::start(&running.path("restored")));
     assert!(node.logs.get(running.log.topic_id(), 0).unwrap().is_held());
 }
