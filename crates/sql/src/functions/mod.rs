@@ -73,8 +73,9 @@ pub fn take_warnings() -> Vec<String> {
     WARNINGS.with_borrow_mut(|all| all.values_mut().filter_map(Option::take).collect())
 }
 
+/// Keeps the warning of a wrong unit: it concerns a whole field, which a join evaluates only for its index.
 pub fn forget_warnings() {
-    WARNINGS.take();
+    WARNINGS.with_borrow_mut(|all| all.retain(|kind, text| *kind == "epoch" && text.is_some()));
 }
 
 /// True for a text such as `""` or `"n/a"`. One with digits may be a number or a time in an unknown format.

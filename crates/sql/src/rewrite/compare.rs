@@ -350,27 +350,26 @@ fn numbers<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
         return match is_mixed(one) || is_mixed(other) || may_have_words {
             true => mixed(&if is_mixed(one) { one.map("klamm_plain(", ")") } else { one.clone() }, other),
             false if is_exact => plain(one.decimal(), other.decimal()),
-            false => {
-                let [one, other] = [(one, other), (other, one)].map(|(own, peer)| {
-                    match peer
-                        .unit()
-                        .filter(|unit| own.unit().is_none() && matches!(unit.kind, Kind::Local | Kind::Utc))
-                    {
-                        Some(unit) => own.number(false).timed("plausible", unit, Type::Number),
-                        None => own.number(false),
-                    }
-                });
-                plain(one, other)
-            }
+            false => plain(
+                in_unit_of(one, other).unwrap_or_else(|| one.number(false)),
+                in_unit_of(other, one).unwrap_or_else(|| other.number(false)),
+            ),
         };
     }
-    let [one, other] = [one, other].map(|term| match (is_sure(term), is_exact) {
+    let [one, other] = [(one, other), (other, one)].map(|(term, peer)| match (is_sure(term), is_exact) {
         (true, true) => term.decimal(),
-        (true, false) => term.clone(),
+        (true, false) => in_unit_of(term, peer).unwrap_or_else(|| term.clone()),
         (false, true) => term.map("klamm_try_decimal(", ")"),
         // Two texts such as '007' and '7' stay different.
         (false, false) if !is_sure(one) && !is_sure(other) => term.map("klamm_plain(", ")"),
         (false, false) => term.map("klamm_try_number(", ")"),
     });
     plain(one, other)
+}
+
+/// For a plain number that is compared with ticks since 1970, returns a term that warns if it seems to have another unit.
+fn in_unit_of<'a>(own: &Term<'a>, peer: &Term<'a>) -> Option<Term<'a>> {
+    let unit =
+        peer.unit().filter(|unit| own.unit().is_none() && matches!(unit.kind, Kind::Local | Kind::Utc))?;
+    Some(own.number(false).timed("plausible", unit, Type::Number))
 }

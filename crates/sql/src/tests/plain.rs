@@ -199,6 +199,8 @@ async fn sqlite_does_not_guess() {
         select body->>'n' from t => 1 NULL NULL
         select count(body->>'m') from t => 0; warning: no record that was read has 'm'
         select count(*) from t where ms > unixepoch('2027-01-01') => 1; warning: another unit
+        select count(*) from t where ms = unixepoch('2027-01-01') => 0; warning: another unit
+        select count(*) from t a join t b on a.ms = unixepoch(b.day) => 0; warning: another unit
         select 1 from t where at > '2026-31-01' => error: write it as
         select 1 from t where ms > 2026-06-01 => error: needs quotes
         select '89014103211118510721' = 89014103211118510720 => 0
