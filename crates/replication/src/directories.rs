@@ -116,6 +116,8 @@ struct State {
     /// Directories that the controller has accepted and that the image does not contain yet, with the partition
     /// epoch of the image at that time.
     accepted: HashMap<TopicIdPartition, (Uuid, i32)>,
+    /// Whether the store took records and state when the topics were checked.
+    health: Option<(bool, bool)>,
 }
 
 /// Replica to report.
@@ -130,13 +132,21 @@ impl State {
         self.topics.extend(self.image.topics.iter().map(|topic| topic.id));
     }
 
+    /// Checks all replicas again if the store's health has changed. A notification would be lost during a request.
+    fn observe(&mut self, health: (bool, bool)) {
+        if self.health.replace(health).is_some_and(|before| before != health) {
+            self.accepted.clear();
+            self.check_all();
+        }
+    }
+
     /// Checks topics until one request is full.
     fn next(
         &mut self,
         local: impl Fn(&str, TopicIdPartition) -> LocalDisk,
         has_records: impl Fn(TopicIdPartition) -> bool,
     ) -> Vec<ReplicaReport> {
-        let Self { image, imported, topics, waiting, accepted } = self;
+        let Self { image, imported, topics, waiting, accepted, .. } = self;
         let (mut reports, mut lost) = (Vec::new(), Vec::new());
         if image.metadata_version() < Some(DIRECTORIES) {
             topics.clear();
@@ -236,6 +246,7 @@ impl Directories {
                 environment.logs.get(key.topic_id, key.partition).is_some_and(|log| log.is_withdrawn())
             };
             let (takes_records, takes_state) = (current.can_lead(), current.for_state().can_lead());
+            self.state.lock().observe((takes_records, takes_state));
             let local = |topic: &str, key| LocalDisk {
                 node_id: environment.node_id,
                 directory: self.directory,
@@ -249,7 +260,6 @@ impl Directories {
                         if changed.is_err() {
                             return std::future::pending().await;
                         }
-                        self.recheck_all();
                     }
                 }
             } else if report(environment, channel, self, reports).await {
@@ -281,13 +291,6 @@ impl Directories {
     pub fn recheck(&self, topic_id: Uuid) {
         self.state.lock().topics.insert(topic_id);
         self.changed.notify_one();
-    }
-
-    /// Checks all replicas again after a change of the store's health.
-    fn recheck_all(&self) {
-        let mut state = self.state.lock();
-        state.accepted.clear();
-        state.check_all();
     }
 
     fn accepted(&self, reports: &ReplicaReport) {
@@ -435,13 +438,26 @@ mod tests {
         assert_eq!(verdict(true, &leaderless([GONE; 3])), DirectoryCheck::Defer, "the volumes may come back");
     }
 
-    /// Returns the reports for a partition without a leader, whose replica is known to be on another disk.
-    fn reported(isr: NodeId, imported: Vec<Uuid>, has_records: bool) -> Vec<Uuid> {
-        let mut image = image(&[1, 2], NO_LEADER, &[isr], [disk(1), disk(2), GONE]);
+    fn unchecked(mut image: Image) -> State {
         let (name, feature_level) = (METADATA_VERSION.to_owned(), DIRECTORIES);
         image.apply(&FeatureLevelRecord { name, feature_level, ..Default::default() }.into()).unwrap();
-        let mut state = State { image, imported, ..State::default() };
-        state.check_all();
+        State { image, topics: [TOPIC].into(), ..State::default() }
+    }
+
+    #[test]
+    fn a_replica_returns_with_its_disk_although_no_image_or_notification_follows() {
+        let mut state = unchecked(image(&[], 1, &[1], [disk(1), disk(2), LOST]));
+        let reports = [false, true, true].map(|accepts_records| {
+            state.observe((accepts_records, accepts_records));
+            state.next(|_, _| LocalDisk { node_id: 3, directory: disk(3), accepts_records }, |_| true).len()
+        });
+        assert_eq!(reports, [0, 1, 0]);
+    }
+
+    /// Returns the reports for a partition without a leader, whose replica is known to be on another disk.
+    fn reported(isr: NodeId, imported: Vec<Uuid>, has_records: bool) -> Vec<Uuid> {
+        let mut state =
+            State { imported, ..unchecked(image(&[1, 2], NO_LEADER, &[isr], [disk(1), disk(2), GONE])) };
         let local = LocalDisk { node_id: 3, directory: disk(3), accepts_records: true };
         state.next(|_, _| local, |_| has_records).iter().map(|report| report.directory).collect()
     }
