@@ -369,12 +369,15 @@ def test_offsets_are_committed_only_with_their_records(kafka: Kafka, tmp_path: P
     )
     done = seed(kafka, tmp_path, text)
     assert done.returncode == 0 and "were not committed" in done.stderr and "klamm dump" in done.stderr
+    assert done.stdout == "topics: 0, new records: 0, groups: 1, skipped topics: 1, skipped groups: 2\n"
+    assert run(kafka, "seed", tmp_path / "seed.yaml", "--strict").returncode == 1
     assert [committed(kafka, group, "t", 0) >= 0 for group in ("g", "late", "early")] == [False, False, True]
 
     with (tmp_path / "t.jsonl").open("ab") as records:
         records.write(dump(kafka, tmp_path / "live")["t.jsonl"])
     output(kafka, "topics", "--delete", "--topic", "t")
     assert seed(kafka, tmp_path, text).stderr == ""
+    assert output(kafka, "seed", tmp_path / "seed.yaml", "--strict") == "topics: 1, new records: 0, groups: 3"
     assert [message.value() for message in read(kafka, "t", 1, 4)] == [b"old", b"a", b"b", b"c"]
     assert committed(kafka, "g", "t", 0) == 1
 
@@ -395,6 +398,8 @@ def test_subjects_of_the_cluster_give_warnings_and_stable_reruns(kafka: Kafka, t
     for topic, warns in [("u", True), ("v-w", True), ("v", False)]:
         done = seed(kafka, tmp_path, f"topics: {{ {topic}: {{ records: [{{ value: a }}] }} }}")
         assert (done.returncode, "is not encoded" in done.stderr) == (0, warns)
+        # A rerun does not read the registry.
+        assert "new records: 0" in output(kafka, "seed", tmp_path / "seed.yaml")
 
     encoded = "topics: { t: { value_encoding: schema, records: [{ value: { id: 1 } }] } }"
     for text in [encoded, f"schemas: {{ t-value: {{ versions: [{first}, {second}] }} }}", encoded]:

@@ -1,6 +1,6 @@
 //! Checks the offsets of a seed's groups against the topics, and computes those to commit.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::document::{Contents, OffsetSeed, Position};
 use super::plan::TopicPlan;
@@ -14,11 +14,12 @@ use klamm_client::reader::extents;
 /// Offsets with their metadata.
 type Offsets = BTreeMap<TopicPartition, (Committed, String)>;
 
-/// Returns the offsets that each group has not committed yet. Writes nothing.
+/// Returns the offsets that each group has not committed yet, and notes the groups with `skipped` ones. Writes nothing.
 pub(super) async fn plan<'a>(
     cluster: &Cluster,
     contents: &Contents<'a>,
     topics: &[TopicPlan<'_>],
+    skipped: &mut BTreeSet<&'a str>,
     warnings: &mut Vec<String>,
 ) -> Result<Vec<(&'a str, Offsets)>, Failure> {
     let topics: BTreeMap<_, _> = topics.iter().map(|topic| (topic.seed.name, topic)).collect();
@@ -36,6 +37,7 @@ pub(super) async fn plan<'a>(
                     *key.topic == *seed.topic && seed.partition.is_none_or(|own| own == key.partition)
                 };
                 if !committed.keys().any(is_meant) {
+                    skipped.insert(*group);
                     warn_of_skipped(seed.topic, warnings);
                 }
                 continue;
@@ -82,9 +84,15 @@ pub(super) async fn plan<'a>(
 }
 
 /// Removes the offsets that would skip records of a topic.
-pub(super) fn withdraw(commits: &mut [(&str, Offsets)], topic: &str, warnings: &mut Vec<String>) {
-    for (_, offsets) in commits {
+pub(super) fn withdraw<'a>(
+    commits: &mut [(&'a str, Offsets)],
+    topic: &str,
+    skipped: &mut BTreeSet<&'a str>,
+    warnings: &mut Vec<String>,
+) {
+    for (group, offsets) in commits {
         if offsets.extract_if(.., |key, (at, _)| *key.topic == *topic && at.offset > 0).count() > 0 {
+            skipped.insert(*group);
             warn_of_skipped(topic, warnings);
         }
     }

@@ -34,12 +34,21 @@ use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::{Bootstrap, Cluster};
 use klamm_client::failure::Failure;
 use klamm_client::groups::{self, Committer};
+use klamm_client::reader::extents;
 use klamm_registry::TOPIC as SCHEMAS_TOPIC;
 use plan::TopicPlan;
 use schemas::SchemaPlan;
 
 /// Client id of a seed that is applied by a program or at startup.
 pub const CLIENT_ID: &str = "klamm-seed";
+
+/// Result of a seed.
+#[derive(Debug)]
+pub struct Summary {
+    pub text: String,
+    /// True if records or offsets were left out, as a topic has other records.
+    pub has_skipped: bool,
+}
 
 /// Fills the cluster of this broker, and returns a summary. Warnings are logged.
 ///
@@ -60,7 +69,7 @@ pub async fn fill(
     for warning in warnings {
         klamm_base::warn!(%warning, "seed not applied as written");
     }
-    summary
+    Ok(summary?.text)
 }
 
 /// Like [`fill`], with the time that relative times refer to, and the warnings.
@@ -69,7 +78,7 @@ pub async fn fill_at(
     client: impl Future<Output = Result<Arc<Cluster>, Failure>>,
     now_ms: Option<TimestampMs>,
     warnings: &mut Vec<String>,
-) -> Result<String, Failure> {
+) -> Result<Summary, Failure> {
     let tree = document::read(file)?;
     let contents = document::contents(&tree, file.parent().unwrap_or_else(|| Path::new(".")))
         .map_err(Failure::Failed)?;
@@ -82,7 +91,7 @@ async fn apply<'a>(
     contents: &'a Contents<'a>,
     now_ms: TimestampMs,
     warnings: &mut Vec<String>,
-) -> Result<String, Failure> {
+) -> Result<Summary, Failure> {
     let users = access::plan(cluster, contents).await?;
     let described = contents.topics.iter().zip(topics::describe_all(cluster, &contents.topics).await?);
     // The other topics are encoded with the schemas.
@@ -92,7 +101,15 @@ async fn apply<'a>(
     for (seed, found) in first {
         plans.push(TopicPlan::new(cluster, seed, &AS_TYPED, found, now_ms, warnings).await?);
     }
-    let schemas = SchemaPlan::new(cluster, contents, &plans, now_ms, warnings).await?;
+    let mut fills_as_typed = false;
+    for (seed, found) in
+        rest.iter().filter(|(seed, _)| seed.source.is_some() && seed.encodings.contains(&None))
+    {
+        fills_as_typed = fills_as_typed
+            || found.is_new
+            || extents(cluster, seed.name).await.is_ok_and(|all| all.iter().all(|extent| extent.end == 0));
+    }
+    let schemas = SchemaPlan::new(cluster, contents, &plans, fills_as_typed, now_ms, warnings).await?;
     for (seed, found) in &rest {
         let (subjects, registry) = (&contents.subjects, &schemas.registry);
         if !found.is_new
@@ -107,7 +124,8 @@ async fn apply<'a>(
     for ((seed, found), serializers) in rest.into_iter().zip(&serializers) {
         plans.push(TopicPlan::new(cluster, seed, serializers, found, now_ms, warnings).await?);
     }
-    let mut commits = commits::plan(cluster, contents, &plans, warnings).await?;
+    let mut skipped = BTreeSet::new();
+    let mut commits = commits::plan(cluster, contents, &plans, &mut skipped, warnings).await?;
 
     let new: Vec<_> = plans.iter().filter(|plan| plan.is_new).map(|plan| plan.seed).collect();
     let mut created = topics::create(cluster, &new).await.map_err(|failure| incomplete("", &failure))?;
@@ -129,7 +147,7 @@ async fn apply<'a>(
     for plan in
         first.iter().chain(&rest).filter(|plan| plan.has_other_records && !known.contains(plan.seed.name))
     {
-        commits::withdraw(&mut commits, plan.seed.name, warnings);
+        commits::withdraw(&mut commits, plan.seed.name, &mut skipped, warnings);
     }
     for (group, offsets) in commits.iter().filter(|(_, offsets)| !offsets.is_empty()) {
         let result =
@@ -142,15 +160,27 @@ async fn apply<'a>(
     access::write(cluster, &users, &contents.acls)
         .await
         .map_err(|failure| incomplete("users and acls: ", &failure))?;
-    let subjects = match contents.subjects.len() {
-        0 => String::new(),
-        count => format!(", subjects: {count}"),
-    };
-    Ok(format!(
-        "topics: {}, new records: {written}, groups: {}{subjects}",
-        contents.topics.len(),
-        contents.groups.len()
-    ))
+    let topics = first.iter().chain(&rest).filter(|plan| plan.has_other_records && !plan.has_writes());
+    Ok(summarize(contents, written, topics.count(), skipped.len()))
+}
+
+fn summarize(
+    contents: &Contents<'_>,
+    written: usize,
+    skipped_topics: usize,
+    skipped_groups: usize,
+) -> Summary {
+    let (topics, groups) = (contents.topics.len() - skipped_topics, contents.groups.len() - skipped_groups);
+    let mut text = format!("topics: {topics}, new records: {written}, groups: {groups}");
+    let others = [
+        ("subjects", contents.subjects.len()),
+        ("skipped topics", skipped_topics),
+        ("skipped groups", skipped_groups),
+    ];
+    text.extend(
+        others.iter().filter(|(_, count)| *count > 0).map(|(name, count)| format!(", {name}: {count}")),
+    );
+    Summary { text, has_skipped: skipped_topics + skipped_groups > 0 }
 }
 
 fn incomplete(part: &str, failure: &Failure) -> Failure {

@@ -21,6 +21,9 @@ pub(crate) struct Seed {
     /// Reference time for relative times such as -2h [default: this machine's clock]
     #[arg(long, value_name = "TIME", value_parser = time)]
     now: Option<TimestampMs>,
+    /// Exit with 1 if records or offsets are skipped because a topic has other records
+    #[arg(long)]
+    strict: bool,
     /// YAML file with topics, schemas, groups, users and acls
     file: PathBuf,
 }
@@ -40,7 +43,11 @@ impl Run for Seed {
         let mut warnings = Vec::new();
         let summary = klamm_seed::fill_at(&self.file, client, self.now, &mut warnings).await;
         warnings.iter().for_each(|warning| warn(warning));
-        Ok(writeln!(output, "{}", summary?)?)
+        let klamm_seed::Summary { text, has_skipped } = summary?;
+        if self.strict && has_skipped {
+            return Err(Failure::Failed(format!("{text}\nThe seed is incomplete: see the warnings.")));
+        }
+        Ok(writeln!(output, "{text}")?)
     }
 }
 

@@ -114,11 +114,13 @@ impl Log {
 }
 
 impl<'a> SchemaPlan<'a> {
-    /// Checks the schemas of a file against those of the cluster. Writes nothing.
+    /// Checks the schemas of a file against those of the cluster. Writes nothing. `fills_as_typed` is true if an empty topic
+    /// gets records without an encoding.
     pub(super) async fn new(
         cluster: &Arc<Cluster>,
         contents: &'a Contents<'a>,
         plans: &[TopicPlan<'a>],
+        fills_as_typed: bool,
         now_ms: TimestampMs,
         warnings: &mut Vec<String>,
     ) -> Result<Self, Failure> {
@@ -143,7 +145,8 @@ impl<'a> SchemaPlan<'a> {
         let has_records = contents.topics.iter().any(|topic| topic.source.is_some());
         if plan.dumped.is_none() && plan.subjects.is_empty() && !encodes {
             // The registry then only serves a warning, so the user need not be able to read it.
-            if has_records && let Ok(Ok(log)) = timeout(OPTIONAL_READ, Box::pin(Log::read(cluster))).await {
+            if fills_as_typed && let Ok(Ok(log)) = timeout(OPTIONAL_READ, Box::pin(Log::read(cluster))).await
+            {
                 plan.registry = log.state.into_client(&[]);
             }
             return Ok(plan);
