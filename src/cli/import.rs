@@ -9,9 +9,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Environment, Settings};
 use klamm_base::clock::Clock;
-use klamm_config::cluster::{Controllers, is_localhost};
+use klamm_config::cluster::Controllers;
 use klamm_import::startup::{self, Request, VARIABLE};
 use klamm_import::{ImportError, Imported, first_start};
+use klamm_server::node::cluster::own_address::is_loopback;
 
 pub(super) const COMMAND: &str = "import";
 const DIRECTORIES: &str = "directories";
@@ -120,7 +121,7 @@ impl Settings {
         if self.ephemeral {
             return Ok(());
         }
-        let is_local = self.listeners.iter().all(|listener| is_localhost(&listener.host));
+        let is_local = self.listeners.iter().all(|listener| is_loopback(&listener.host));
         for warning in first_start::check(&self.data_dir, &self.broker, is_local, Clock::system().now_ms())? {
             klamm_base::warn!("{warning}");
         }

@@ -61,6 +61,7 @@ pub(super) fn serve(
     }
     settings.adopt_imported_quorum()?;
     settings.check_imported_settings()?;
+    let checked = (!settings.ephemeral).then(|| settings.data_dir.clone());
     let is_registry_implied =
         offers_registry && !options.node.has_schema_registry_on_demand(environment, false);
     let (clients, listeners, has_lab) = (settings.clients.take(), settings.listeners.clone(), settings.lab);
@@ -80,6 +81,9 @@ pub(super) fn serve(
         let service = Service::start();
         startup.service = service.clone();
         if let Some(broker) = start(startup, has_lab, offers_registry).await? {
+            if let Some(directory) = &checked {
+                klamm_import::first_start::finish(directory);
+            }
             // Whoever waits for the ready line then finds the startup's log complete.
             output::flush();
             let mut ready_line = if is_registry_implied {

@@ -17,7 +17,7 @@ use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_log::LogManager;
 use klamm_metadata::{ConfigResource, Image};
 
-/// Exists from the import until a start has passed the check.
+/// Exists from the import until a start has succeeded.
 const FILE: &str = "imported-unchecked.json";
 /// Far longer than Kafka takes to delete an expired segment, and than the downtime of a migration.
 const MARGIN_MS: i64 = 86_400_000;
@@ -134,6 +134,11 @@ pub fn check(
     if !refusals.is_empty() {
         return Err(refused(refusals.join(". Also, ")));
     }
-    fs::remove_file(&path).at(&path)?;
     Ok(warnings)
+}
+
+/// Ends the checks, once a node has started.
+pub fn finish(directory: &Path) {
+    // Most directories have no such file. After another failure, the next start is checked too.
+    let _ = fs::remove_file(directory.join(FILE));
 }

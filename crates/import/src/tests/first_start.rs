@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use super::kafka::{Kafka, plain, topic_config};
-use crate::first_start::check;
+use crate::first_start::{check, finish};
 use crate::startup::{Request, leftover, prepare};
 use klamm_config::BrokerConfig;
 use klamm_records::metadata_record::{AccessControlEntryRecord, ConfigRecord};
@@ -42,6 +42,8 @@ fn deleting_what_kafka_kept_needs_a_setting_once() {
         assert!(start(data, &[]).unwrap_err().contains("1 topic(s) such as t:"));
     }
     assert_eq!(start(data, &[("log.retention.hours", "168")]).unwrap(), "");
+    assert!(start(data, &[]).is_err(), "that start may have failed");
+    finish(data);
     assert_eq!(start(data, &[]).unwrap(), "");
 }
 
