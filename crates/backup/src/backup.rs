@@ -14,7 +14,7 @@ use crate::manifest::{FILES, FORMAT, Manifest, Node};
 use crate::outcome::SKEW;
 use crate::pace::Pace;
 use crate::repository::Repository;
-use crate::series::{Contents, Run};
+use crate::series::{self, Contents, Run};
 use crate::upload::{self, Work};
 use crate::verdict::{State, Verdict};
 use crate::wire::{Ask, Request};
@@ -41,9 +41,9 @@ pub(crate) fn run(
     ask: Ask<'_>,
     pace: Pace<'_>,
 ) -> Result<String> {
-    let preferred = Contents::read(repository, BTreeSet::new())?.nodes;
+    let preference = series::preference(repository)?;
     let (created, began) = (jiff::Timestamp::now(), Instant::now());
-    let Capture { held, is_consistent } = capture(scope, &preferred, ask)?;
+    let Capture { held, is_consistent } = capture(scope, &preference, ask)?;
     let Some(Held { node: first_node, listing, .. }) = held.first() else {
         return failed("the cluster has no live broker".to_owned());
     };
@@ -60,27 +60,27 @@ pub(crate) fn run(
     manifest.describe(&censuses.unwrap_or_default());
     manifest.remote =
         held.iter().find_map(|one| one.listing.remote.clone()).filter(|_| !manifest.offloaded.is_empty());
-    upload::with_renewals(&held, || {
-        let nodes: BTreeSet<_> = held.iter().map(|one| one.node).collect();
-        let mut text =
-            plan(repository, &Contents::read(repository, nodes.clone())?, &held, &manifest, terms)?;
-        if terms.is_dry_run {
-            return Ok(format!("{text}{}Dry run: nothing was changed.", manifest.gaps));
+    let (first_node, nodes) = (*first_node, held.iter().map(|one| one.node).collect::<BTreeSet<_>>());
+    let mut text = upload::with_renewals(&held, || {
+        plan(repository, &Contents::read(repository, nodes.clone())?, &held, &manifest, terms)
+    })?;
+    if terms.is_dry_run {
+        return Ok(format!("{text}{}Dry run: nothing was changed.", manifest.gaps));
+    }
+    let run = upload::with_renewals(&held, || Run::begin(repository, created.as_second(), nodes))?;
+    overlap::with_heartbeats(repository, || {
+        let verdict = upload::with_renewals(&held, || fill(&mut manifest, &held, &run, scope, terms, pace))
+            .inspect_err(|_| drop(run.save_progress()))?;
+        // Checkpoints keep the nodes from freeing disk space, and pruning may take long.
+        drop(held);
+        run.publish(&manifest)?;
+        let age_ms = began.elapsed().as_millis().try_into().unwrap_or(u64::MAX);
+        if verdict.state == State::Complete
+            && let Err(error) = ask(first_node, Request::Complete { age_ms })
+        {
+            text += &format!("Warning: the cluster's metrics and console do not show this backup: {error}\n");
         }
-        let run = Run::begin(repository, created.as_second(), nodes)?;
-        overlap::with_heartbeats(repository, || {
-            let verdict = fill(&mut manifest, &held, &run, scope, terms, pace)
-                .inspect_err(|_| drop(run.save_progress()))?;
-            run.publish(&manifest)?;
-            let age_ms = began.elapsed().as_millis().try_into().unwrap_or(u64::MAX);
-            if verdict.state == State::Complete
-                && let Err(error) = ask(*first_node, Request::Complete { age_ms })
-            {
-                text +=
-                    &format!("Warning: the cluster's metrics and console do not show this backup: {error}\n");
-            }
-            conclude(&run, &manifest.writer, text, &verdict, terms.keep)
-        })
+        conclude(&run, &manifest.writer, text, &verdict, terms.keep)
     })
 }
 

@@ -26,6 +26,15 @@ pub(crate) struct Scope {
     pub committed: Option<Offset>,
 }
 
+/// Decides between nodes that could replace each other.
+#[derive(Debug, Default)]
+pub(crate) struct Preference {
+    /// Nodes of the newest backup, whose files can be reused.
+    pub copied: BTreeSet<NodeId>,
+    /// Nodes whose files have failed verification. They may not report the damage themselves.
+    pub failed: BTreeSet<NodeId>,
+}
+
 /// Checkpoint on a node, which is released when this is dropped.
 pub(crate) struct Held<'a> {
     pub node: NodeId,
@@ -67,8 +76,8 @@ fn hold<'a>(nodes: &[NodeId], is_outdated: bool, ask: Ask<'a>) -> Result<Vec<Hel
     })
 }
 
-/// Makes the checkpoints. Of nodes that could replace each other, undamaged and then `preferred` ones stay.
-pub(crate) fn capture<'a>(scope: &Scope, preferred: &BTreeSet<NodeId>, ask: Ask<'a>) -> Result<Capture<'a>> {
+/// Makes the checkpoints. Of nodes that could replace each other, undamaged and then already copied ones stay.
+pub(crate) fn capture<'a>(scope: &Scope, preference: &Preference, ask: Ask<'a>) -> Result<Capture<'a>> {
     let Scope { live, named, committed } = scope;
     let (nodes, is_outdated) = (if named.is_empty() { live } else { named }, committed.is_none());
     // This also connects to all nodes, so that no login and no dead node prolongs the pause.
@@ -81,7 +90,7 @@ pub(crate) fn capture<'a>(scope: &Scope, preferred: &BTreeSet<NodeId>, ask: Ask<
         let mut held = held?;
         let Some(is_replicated) = is_replicated.filter(|_| has_lasted) else { continue };
         if is_replicated && named.is_empty() {
-            drop_redundant(&mut held, preferred, committed.unwrap_or(Offset::MAX));
+            drop_redundant(&mut held, preference, committed.unwrap_or(Offset::MAX));
         }
         return Ok(Capture { is_consistent: is_replicated || nodes.len() == live.len(), held });
     }
@@ -89,15 +98,17 @@ pub(crate) fn capture<'a>(scope: &Scope, preferred: &BTreeSet<NodeId>, ask: Ask<
 }
 
 /// Releases the checkpoints without which the others still have every partition and the committed metadata.
-fn drop_redundant(held: &mut Vec<Held<'_>>, preferred: &BTreeSet<NodeId>, committed: Offset) {
+fn drop_redundant(held: &mut Vec<Held<'_>>, preference: &Preference, committed: Offset) {
     let all: Vec<&Census> = held.iter().filter_map(|one| one.listing.census.as_ref()).collect();
     let Some(newest) = coverage::newest(&all) else { return };
     let mut kept: BTreeSet<NodeId> = held.iter().map(|one| one.node).collect();
     let mut candidates = Vec::from_iter(kept.clone());
     let has_damage = |one: &&Held<'_>| one.listing.census.as_ref().is_some_and(|census| census.has_damage);
-    let damaged: Vec<_> = held.iter().filter(has_damage).map(|one| one.node).collect();
-    candidates
-        .sort_by_key(|node| (!damaged.contains(node), preferred.contains(node), std::cmp::Reverse(*node)));
+    let damaged: Vec<_> =
+        held.iter().filter(has_damage).map(|one| one.node).chain(preference.failed.iter().copied()).collect();
+    candidates.sort_by_key(|node| {
+        (!damaged.contains(node), preference.copied.contains(node), std::cmp::Reverse(*node))
+    });
     for candidate in candidates {
         let rest = || held.iter().filter(|one| one.node != candidate && kept.contains(&one.node));
         let copied: Vec<_> = rest().filter_map(|one| one.listing.census.as_ref()).collect();

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use indicatif::HumanBytes;
 
 use crate::error::{BackupError, Result, failed};
-use crate::lineage::Lineage;
 use crate::manifest::FILES;
 use crate::offloaded::{Access, Tier};
 use crate::pace::Pace;
@@ -29,7 +28,7 @@ pub(crate) fn list(repository: &Repository, access: Access<'_>) -> Result<Table>
     let only = ids.is_empty().then(|| repository.choose(None)).transpose()?;
     let sizes = only.as_ref().map_or_else(|| repository.list(FILES), |only| repository.sizes(only))?;
     let all = ids.iter().rev().map(|id| (id.as_str(), repository.manifest(id)));
-    let (mut tier, mut noted, mut writers) = (None, BTreeSet::new(), BTreeSet::new());
+    let (mut tier, mut noted, mut has_copies) = (None, BTreeSet::new(), false);
     for (id, manifest) in all.chain(only.map(|only| ("-", Ok(only)))) {
         if let Err(BackupError::Failed(_)) = manifest {
             table.rows.push([id, "-", State::Damaged.name(), "-", "-", "-"].map(str::to_owned).into());
@@ -50,10 +49,10 @@ pub(crate) fn list(repository: &Repository, access: Access<'_>) -> Result<Table>
         }
         let nodes = klamm_command::join(manifest.nodes.iter().map(|node| node.id), ",");
         let (size, writer) = (HumanBytes(manifest.bytes()).to_string(), manifest.writer.lineage.to_string());
-        writers.insert(writer.clone());
+        has_copies |= !manifest.writer.lineage.0.is_empty();
         table.rows.push(vec![id.to_owned(), manifest.created, state.name().to_owned(), nodes, size, writer]);
     }
-    if writers.iter().any(|writer| *writer != Lineage::default().to_string()) {
+    if has_copies {
         table.columns.splice(COLUMNS.len() - 1.., [("SIZE", 4), ("CLUSTER", 0)]);
     }
     table.rows.reverse();
@@ -61,7 +60,7 @@ pub(crate) fn list(repository: &Repository, access: Access<'_>) -> Result<Table>
     Ok(table)
 }
 
-/// Fails if the backup is worse than its run has reported.
+/// Fails if the backup is worse than its run has reported, or if a part of it cannot be read.
 pub(crate) fn verify(
     repository: &Repository,
     id: Option<&str>,
@@ -73,13 +72,22 @@ pub(crate) fn verify(
         (repository.newer_than(&manifest)?, manifest.is_incomplete || manifest.format == 1);
     let mut tier = Tier::open(access, &manifest, &repository.runtime)?;
     source::verify_and_mark_corrupt(repository, &mut manifest, pace)?;
-    let verdict = Verdict::of(&manifest, &repository.sizes(&manifest)?, &tier.missing(&manifest)?);
+    let missing = tier.missing(&manifest)?;
+    let mut verdict = Verdict::of(&manifest, &repository.sizes(&manifest)?, &missing);
+    let damage = tier.damage(&manifest, pace)?;
+    if !damage.is_empty() {
+        verdict.state = State::Damaged;
+        verdict.lacks += &damage;
+    }
+    let summary =
+        if missing.is_err() && verdict.state != State::Damaged { "NOT VERIFIED" } else { verdict.summary() };
     let newer = newer.last().filter(|_| id.is_none());
     let newer = newer
         .map(|id| format!("Warning: the newer backups up to {id} are INCOMPLETE. Verify one with --id.\n"));
-    let (newer, lacks, summary) = (newer.unwrap_or_default(), &verdict.lacks, verdict.summary());
+    let (newer, lacks) = (newer.unwrap_or_default(), &verdict.lacks);
     let text =
         format!("{newer}{lacks}The backup of {} in {} is {summary}.", manifest.created, repository.shown);
-    let is_intact = verdict.state != State::Damaged && manifest.files().all(|file| file.is_checked);
+    let is_intact =
+        missing.is_ok() && verdict.state != State::Damaged && manifest.files().all(|file| file.is_checked);
     if is_intact && (was_incomplete || verdict.state == State::Complete) { Ok(text) } else { failed(text) }
 }

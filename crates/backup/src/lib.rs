@@ -21,7 +21,7 @@
 //! - `restore` is the pipeline. Its sources are `source` (a backup) and `bucket` with `tiered` (tiered storage). `merge`
 //!   and `extend` plan the logs, [`repair`] reconciles the coordinators with them, also for `klamm recover`, and
 //!   `founding` writes and verifies the cluster;
-//! - `retention` holds expired records, also for `first_start`, and `defaults` restores those for topics;
+//! - `retention` holds the restored topics, and `defaults` restores those for topics;
 //! - `room` finds a lack of disk space; [`report`] has the table of partitions;
 //! - [`pace`]: throttle, progress and interruption; `parallel`: threads; `command`, `nodes`: the command lines.
 
@@ -34,7 +34,6 @@ mod coverage;
 mod defaults;
 mod error;
 mod extend;
-mod first_start;
 mod founding;
 mod inspect;
 mod layout;
@@ -68,5 +67,4 @@ pub mod wire;
 pub use checkpoints::Checkpoints;
 pub use command::{COMMANDS, RestoreSources};
 pub use error::BackupError;
-pub use first_start::{finish_first_start, hold_at_first_start};
 pub use founding::{Member, complete_restore};

@@ -4,6 +4,8 @@
 //! restore may have been a trial. The series has then forked, and only an operator knows which side is real. Until one
 //! takes the series over, the other's backups stay, and a restore has to name its backup.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use klamm_base::types::TimestampMs;
@@ -98,6 +100,25 @@ pub(crate) fn admit(
         }
         (None, ..) => Ok(Writer { rival: rival.map(str::to_owned), displaced, ..own }),
     }
+}
+
+/// A backup that records its writer.
+pub(crate) struct Recorded {
+    pub id: String,
+    pub identities: BTreeSet<String>,
+    pub writer: Writer,
+}
+
+/// Finds the writer of a backup that records none. A restore gives its directory a new id, so all backups of a directory
+/// have one lineage. `others` has the oldest first.
+pub(crate) fn writer_of(id: &str, directories: &BTreeSet<String>, others: &[Recorded]) -> Option<Writer> {
+    let lineage = &others.iter().find(|other| !other.identities.is_disjoint(directories))?.writer.lineage;
+    let before =
+        others.iter().rfind(|other| other.id.as_str() < id).map(|other| (other.id.as_str(), &other.writer));
+    // A run that should have been refused has forked the series.
+    let forked =
+        |_| Writer { lineage: lineage.clone(), rival: before.map(|(id, _)| id.to_owned()), displaced: 0 };
+    Some(admit(lineage, before, None).unwrap_or_else(forked))
 }
 
 #[cfg(test)]

@@ -43,6 +43,9 @@ pub(crate) struct Manifest {
     pub identities: BTreeSet<String>,
     #[serde(default)]
     pub writer: Writer,
+    /// True if the command of an earlier release has written it, which records no writer.
+    #[serde(skip)]
+    pub lacks_writer: bool,
     /// Lines that name what an incomplete backup lacks.
     #[serde(default)]
     pub gaps: String,
@@ -196,6 +199,11 @@ impl Manifest {
         self.nodes.iter().fold(0, |sum, node| sum.saturating_add(node.bytes()))
     }
 
+    /// Ids of the data directories that it has copied.
+    pub fn directories(&self) -> BTreeSet<String> {
+        self.files().filter_map(|file| Some(file.origin.as_ref()?.split_once(' ')?.0.to_owned())).collect()
+    }
+
     /// Id of a backup of format 2. Each has files of its own, which are named after it.
     pub fn id(&self) -> Option<String> {
         self.files()
@@ -213,17 +221,19 @@ impl Manifest {
         #[derive(Deserialize)]
         struct Versioned {
             format: u32,
+            writer: Option<serde::de::IgnoredAny>,
         }
 
         let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
         let invalid = |error: serde_json::Error| damaged(shown, &format!("is invalid ({error})"));
-        let Versioned { format } = serde_json::from_slice(text).map_err(invalid)?;
+        let Versioned { format, writer } = serde_json::from_slice(text).map_err(invalid)?;
         if !(1..=FORMAT).contains(&format) {
             return failed(format!(
                 "{shown} has format {format}, and this klamm reads format {FORMAT}: upgrade klamm"
             ));
         }
         let mut manifest: Self = serde_json::from_slice(text).map_err(invalid)?;
+        manifest.lacks_writer = writer.is_none();
         let ids: BTreeSet<_> = manifest.nodes.iter().map(|node| node.id).collect();
         if ids.is_empty() || ids.len() < manifest.nodes.len() {
             return Err(damaged(shown, "lists no node, or one twice"));

@@ -9,7 +9,10 @@ use tokio::runtime::Handle;
 
 use crate::error::{BackupError, Result, failed};
 use crate::manifest::Manifest;
+use crate::pace::Pace;
+use crate::parallel;
 use crate::repository::open_bucket;
+use crate::source::RANGE_CHUNKS;
 use klamm_base::types::{LeaderEpoch, Offset, TopicIdPartition, kafka_id, parse_kafka_id};
 use klamm_log::Partition;
 use klamm_remote::bucket::{Bucket, Found, Location};
@@ -43,8 +46,15 @@ impl Offloaded {
         })
     }
 
+    fn key(&self) -> TopicIdPartition {
+        TopicIdPartition {
+            topic_id: parse_kafka_id(&self.topic_id).unwrap_or_default(),
+            partition: self.partition,
+        }
+    }
+
     /// Returns the intact ones of a partition's segments that have some of these records.
-    pub fn segments(&self, found: &[Found]) -> Vec<Segment> {
+    fn segments(&self, found: &[Found]) -> Vec<Segment> {
         let intact = found.iter().filter(|one| one.is_intact()).map(|one| &one.segment);
         intact
             .filter(|one| one.end > self.offsets.start && one.matches(&self.epochs, Offset::MAX))
@@ -98,11 +108,33 @@ impl<'a> Tier<'a> {
         Ok(Self { runtime, bucket, is_named: access.url.is_some(), listed: HashMap::new() })
     }
 
+    /// Downloads the segments that [`Self::missing`] has found for a backup, and returns a line for each damaged one.
+    pub fn damage(&self, manifest: &Manifest, pace: Pace<'_>) -> Result<String> {
+        let Ok(bucket) = &self.bucket else { return Ok(String::new()) };
+        let mut needed = Vec::new();
+        for log in &manifest.offloaded {
+            let segments = self.listed.get(&log.key()).into_iter().flat_map(|found| log.segments(found));
+            needed.extend(segments.filter(|one| one.start < log.offsets.end).map(|one| (log, one)));
+        }
+        let stage = pace.stage("read from tiered storage", needed.iter().map(|(_, one)| one.bytes).sum());
+        let lines = parallel::map(needed, parallel::TRANSFERS, |(log, segment)| {
+            let reading =
+                bucket.verify(&segment, stage.chunk_bytes() * RANGE_CHUNKS, |bytes| stage.advance(bytes));
+            match self.runtime.block_on(reading) {
+                Err(BackupError::Remote(error)) if error.is_damage => {
+                    let records = log.name(std::slice::from_ref(&(segment.start..segment.end)));
+                    Ok(format!("Tiered storage cannot return all of {records}: {error}.\n"))
+                }
+                other => other.map(|()| String::new()),
+            }
+        })?;
+        Ok(lines.concat())
+    }
+
     /// After one failure it sends no further requests, each of which could take half a minute.
     pub fn missing(&mut self, manifest: &Manifest) -> Result<Missing> {
         let of_log = |log: &Offloaded| {
-            let topic_id = parse_kafka_id(&log.topic_id).unwrap_or_default();
-            let key = TopicIdPartition { topic_id, partition: log.partition };
+            let key = log.key();
             Ok(log.missing(match self.listed.entry(key) {
                 Entry::Occupied(known) => known.into_mut(),
                 Entry::Vacant(unknown) => {

@@ -46,8 +46,8 @@ pub(crate) struct Backed {
 pub(crate) struct Stored {
     /// Defaults for topics that the original had in its configuration.
     pub defaults: BTreeMap<String, String>,
-    /// Partitions with records beyond their retention, which is on hold.
-    pub expired: Vec<String>,
+    /// Number of topics whose retention is on hold.
+    pub held_topics: usize,
 }
 
 /// Result of a restore, or of its dry run.
@@ -121,7 +121,7 @@ impl Outcome {
                 "The original's defaults for topics apply until a node's configuration sets them: {pairs}."
             )?;
         }
-        retention::warn(output, &self.stored.expired)?;
+        retention::report(output, self.stored.held_topics)?;
         self.warnings.iter().try_for_each(|warning| writeln!(output, "{warning}"))?;
         if self.is_dry_run {
             return writeln!(output, "Dry run: nothing was changed.");
@@ -149,7 +149,7 @@ impl Outcome {
             );
         }
         let mut command = "klamm".to_owned();
-        if let Some(url) = start.remote {
+        if let Some(url) = start.remote.or_else(|| self.backed.as_ref()?.manifest.remote.as_deref()) {
             command += &format!(" --remote {}", shell::word(url));
             command += if start.instance_credentials {
                 " --override klamm.remote.instance.credentials=true"

@@ -5,9 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
 use crate::error::{BackupError, Result, damaged, failed};
+use crate::lineage::{self, Recorded};
 use crate::manifest::{self, Entry, FILES, Manifest};
 use klamm_base::clock::Clock;
 use klamm_base::process::local_path;
@@ -29,6 +31,8 @@ pub(crate) struct Repository {
     /// For messages.
     pub shown: String,
     pub runtime: Handle,
+    /// Read when a manifest lacks its writer, and forgotten when one is written.
+    recorded: Mutex<Option<Vec<Recorded>>>,
 }
 
 /// Opens an object store for a command.
@@ -49,7 +53,14 @@ pub(crate) fn manifest_name(id: &str) -> String {
 impl Repository {
     pub fn in_directory(path: &Path, runtime: Handle) -> Self {
         let (location, shown) = (Location::of_directory(path), path.display().to_string());
-        Self { location, bucket: OnceLock::new(), directory: Some(path.to_owned()), shown, runtime }
+        Self {
+            location,
+            bucket: OnceLock::new(),
+            directory: Some(path.to_owned()),
+            shown,
+            runtime,
+            recorded: Mutex::default(),
+        }
     }
 
     /// Takes a path or a URL. It sends no request, but checks the settings of an object store.
@@ -64,7 +75,14 @@ impl Repository {
         }
         let location = location.with_instance_credentials(allows_instance_credentials);
         let (bucket, shown) = (open_bucket(&location)?, text.trim_end_matches('/').to_owned());
-        Ok(Self { location, bucket: bucket.into(), directory: None, shown, runtime })
+        Ok(Self {
+            location,
+            bucket: bucket.into(),
+            directory: None,
+            shown,
+            runtime,
+            recorded: Mutex::default(),
+        })
     }
 
     /// Like [`Self::at`]. Earlier releases took a URL for a directory, which is read if the object store has no backup.
@@ -102,6 +120,9 @@ impl Repository {
     }
 
     pub fn put(&self, name: &str, content: Bytes) -> Result<()> {
+        if name.starts_with(MANIFESTS) {
+            *self.recorded.lock() = None;
+        }
         Ok(self.runtime.block_on(self.bucket()?.put_whole(name, content))?)
     }
 
@@ -136,7 +157,30 @@ impl Repository {
         let name = manifest_name(id);
         let copy = || self.only_manifest().ok()?.filter(|copy| copy.id().as_deref() == Some(id));
         let found = self.read(&name).or_else(|error| copy().map(Some).ok_or(error))?;
-        found.ok_or_else(|| damaged(&self.show(&name), "is missing"))
+        let mut manifest = found.ok_or_else(|| damaged(&self.show(&name), "is missing"))?;
+        if manifest.lacks_writer {
+            let mut recorded = self.recorded.lock();
+            let others = match &mut *recorded {
+                Some(known) => known,
+                unknown => unknown.insert(self.recorded_writers()?),
+            };
+            manifest.writer = lineage::writer_of(id, &manifest.directories(), others).unwrap_or_default();
+        }
+        Ok(manifest)
+    }
+
+    fn recorded_writers(&self) -> Result<Vec<Recorded>> {
+        let mut recorded = Vec::new();
+        for id in self.ids()? {
+            match self.read(&manifest_name(&id)) {
+                Ok(Some(Manifest { lacks_writer: false, identities, writer, .. })) => {
+                    recorded.push(Recorded { id, identities, writer });
+                }
+                Ok(_) | Err(BackupError::Failed(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(recorded)
     }
 
     /// True if the backup's own manifest cannot be parsed.

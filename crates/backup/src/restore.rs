@@ -20,7 +20,7 @@ use crate::repository::Repository;
 use crate::source::{self, Flawed, Placement};
 use crate::target::{NewDataDirectory, STAGING};
 use crate::verdict::{State, Verdict};
-use crate::{defaults, extend, first_start, merge, retention, room};
+use crate::{defaults, extend, merge, retention, room};
 use klamm_base::clock::Clock;
 use klamm_base::process::temporary::Temporary;
 use klamm_config::dynamic::FIRST_BACKUP_ATTEMPT;
@@ -122,16 +122,9 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
     let config = order.member.map(|member| member.config.clone()).unwrap_or_default();
     let defaults = backed.as_ref().map(|backed| &backed.manifest.nodes[0].topic_defaults);
     let defaults = defaults.or(remote.as_ref().map(|remote| &remote.defaults)).cloned().unwrap_or_default();
-    let ages = &extension.as_ref().map(|one| one.oldest.clone()).unwrap_or_default();
     let stored = Stored {
         defaults: defaults::restore(&mut image, &defaults, &config)?,
-        expired: retention::hold_expired(
-            &mut image,
-            (identity.node_id, &config),
-            (&logs, &repairs),
-            ages,
-            now_ms,
-        )?,
+        held_topics: retention::hold(&mut image)?,
     };
 
     if let Some(target) = target {
@@ -141,7 +134,6 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
         drop((logs, opened));
         founding::found(store, &identity, &image, &repairs)?;
         founding::verify(target.staging(), &ends)?;
-        first_start::prepare(target.staging(), ages)?;
         pace.check()?;
         remote.iter().try_for_each(|remote| remote.take_over(&identity.cluster_id, &image))?;
         target.finish(pace)?;

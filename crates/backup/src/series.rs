@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
+use crate::capture::Preference;
 use crate::error::{BackupError, Result, at, failed};
 use crate::lineage::{self, Writer};
 use crate::manifest::{self, CORRUPT, Entry, FILES, FORMAT, Manifest};
@@ -44,8 +45,7 @@ impl Known {
 /// What a repository has before a run.
 #[derive(Default)]
 pub(crate) struct Contents {
-    /// Of the newest backup: its nodes, its identities, its id and its cluster.
-    pub nodes: BTreeSet<NodeId>,
+    /// Of the newest backup: its identities, its id and its cluster.
     identities: BTreeSet<String>,
     newest: Option<(String, Writer)>,
     /// Ids of the data directories that it has copied.
@@ -70,20 +70,18 @@ impl Contents {
         let (mut contents, sizes) = (Self::default(), repository.list(FILES)?);
         let exists = |entry: &Entry| manifest::is_object(&entry.object) && entry.seems_intact(&sizes);
         for id in ids.iter().rev() {
-            let Manifest { nodes, identities, mut writer, .. } = match kept_manifest(repository, id) {
+            let manifest = match kept_manifest(repository, id) {
                 Err(BackupError::Failed(_)) if contents.newest.is_some() => continue,
                 other => other?,
             };
             if contents.newest.is_none() {
+                contents.directories = manifest.directories();
+                let Manifest { identities, mut writer, .. } = manifest;
                 writer.rival.take_if(|rival| !ids.contains(rival));
                 (contents.identities, contents.newest) = (identities, Some((id.clone(), writer)));
-                let origins =
-                    nodes.iter().flat_map(|node| &node.files).filter_map(|file| file.origin.as_ref());
-                contents.directories =
-                    origins.filter_map(|origin| Some(origin.split_once(' ')?.0.to_owned())).collect();
-                contents.nodes = nodes.iter().map(|node| node.id).collect();
             }
-            let files = nodes.into_iter().filter(|node| wanted.remove(&node.id)).flat_map(|node| node.files);
+            let files =
+                manifest.nodes.into_iter().filter(|node| wanted.remove(&node.id)).flat_map(|node| node.files);
             files.filter(exists).for_each(|one| contents.published.add(one));
             if wanted.is_empty() {
                 break;
@@ -125,6 +123,23 @@ impl Contents {
         let copies = [&self.uploaded, &self.published].map(|known| known.get(origin, path, bytes));
         copies.into_iter().flatten().max_by_key(|copy| copy.is_checked)
     }
+}
+
+/// Returns what earlier runs say about the nodes to copy.
+pub(crate) fn preference(repository: &Repository) -> Result<Preference> {
+    let id = repository.ids()?.pop();
+    let newest = id.as_ref().map(|id| kept_manifest(repository, id)).transpose()?.unwrap_or_default();
+    // A file that has passed its check once was damaged in the repository, and not on its node.
+    let unchecked: HashSet<_> =
+        newest.files().filter(|file| !file.is_checked).map(|file| &*file.object).collect();
+    let may_have_failed = !unchecked.is_empty() || repository.get(UNFINISHED)?.is_some();
+    let objects = may_have_failed.then(|| repository.list(FILES)).transpose()?.unwrap_or_default();
+    let failed = objects.keys().filter_map(|marker| {
+        let object = marker.strip_suffix(CORRUPT)?;
+        let (run, node) = Run::source_of(object)?;
+        (Some(run) > id.as_deref() || unchecked.contains(object)).then_some(node)
+    });
+    Ok(Preference { copied: newest.nodes.iter().map(|node| node.id).collect(), failed: failed.collect() })
 }
 
 /// Reads a manifest without which a run cannot tell whose backups these are, or which files are in use.
@@ -192,6 +207,12 @@ impl<'a> Run<'a> {
     /// Returns an unused name for the copy of a node's file.
     pub fn object_name(&self, node: NodeId, path: &str) -> String {
         format!("{FILES}/{}-{node}-{}", self.name, path.rsplit('/').next().unwrap_or(path))
+    }
+
+    /// Returns the backup id and the node in an [`Self::object_name`].
+    fn source_of(object: &str) -> Option<(&str, NodeId)> {
+        let mut parts = object.rsplit('/').next()?.split('-');
+        Some((parts.next()?, parts.nth(1)?.parse().ok()?))
     }
 
     fn check_owner(&self) -> Result<()> {

@@ -19,7 +19,7 @@ use klamm_metadata::recover::Recovery;
 use klamm_storage::FileCheck;
 
 /// Chunks in one request to the object store.
-const RANGE_CHUNKS: u64 = 4;
+pub(crate) const RANGE_CHUNKS: u64 = 4;
 
 /// How a checkpoint becomes a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -145,10 +145,6 @@ impl Startup {
         if let Some(settings) = self.console.take() {
             prepared.console = Some(Box::pin(console::Prepared::new(settings)).await?);
         }
-        if let DataDirectory::Kept(path) = &prepared.settings.data {
-            klamm_backup::hold_at_first_start(path, &prepared.settings.config, self.clock.now_ms())
-                .map_err(|error| klamm_config::ConfigError(error.to_string()))?;
-        }
         self.service.opens_store();
         let (controllers, is_on_disk) = (prepared.settings.controllers.clone(), self.memory.is_none());
         let (mut broker, topics, grants) = self.open(prepared).await?;
@@ -169,7 +165,10 @@ impl Startup {
             broker.shutdown().await;
             return Err(error);
         }
-        klamm_backup::finish_first_start(&broker.data);
+        if broker.handles.metadata.broker_config().held_topics().next().is_some() {
+            let release = klamm_config::dynamic::RELEASE_RETENTION;
+            klamm_base::warn!(release, "retention is on hold, so restored topics grow");
+        }
         broker.progress.set_started();
         broker.started_in = began.elapsed();
         Ok(broker)

@@ -258,7 +258,7 @@ config_keys! {
     "klamm.remote.url": Option<String> = null, ReadOnly, Any, "Location of tiered storage, as `--remote` sets it: s3://BUCKET/PREFIX, az://CONTAINER/PREFIX, gs://BUCKET/PREFIX or a directory.";
     "klamm.remote.instance.credentials": bool = "false", ReadOnly, Any, "Lets tiered storage get credentials from the cloud's instance metadata service.";
     "klamm.log.preserve.ms": i64 = "259200000", ClusterWide, Between(0, 518_400_000), "Time in milliseconds for which stray logs and copies of truncated records are kept, and in a cluster with backups also deleted segments in tiered storage.";
-    "klamm.retention.hold.topics": Vec<String> = "", ClusterWide, Any, "Topics from which retention deletes nothing, or `*` for all. `klamm restore` lists those whose restored records would be deleted at once.";
+    "klamm.retention.hold.topics": Vec<String> = "", ClusterWide, Any, "Topics whose records, tombstones and committed offsets do not expire, or `*` for all. `klamm restore` lists the topics that it restores.";
     "klamm.log.scrub.interval.ms": i64 = "86400000", ReadOnly, AtLeast(0), "Pause in milliseconds between two background passes that verify the checksums of all records; 0 disables them.";
     "klamm.remote.snapshot.interval.ms": i64 = "60000", ReadOnly, AtLeast(0), "Interval in milliseconds in which topics, configurations, committed offsets and schemas are saved to tiered storage for `klamm restore --remote`; 0 disables it.";
     "remote.log.storage.system.enable": bool = "false", ReadOnly, Any, "Enables tiered storage; `--remote` implies it.";

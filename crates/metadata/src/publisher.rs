@@ -284,7 +284,7 @@ impl<'a> TopicConfigs<'a> {
 }
 
 /// Configuration of a broker: its own dynamic values, then the cluster's, then the static ones. A restored default comes last.
-pub fn broker_config(image: &Image, fixed: &BrokerConfig, node_id: NodeId) -> BrokerConfig {
+pub(crate) fn broker_config(image: &Image, fixed: &BrokerConfig, node_id: NodeId) -> BrokerConfig {
     let values = |resource| -> BTreeMap<String, String> {
         let Some(all) = image.config(&resource) else { return BTreeMap::new() };
         let is_hidden =

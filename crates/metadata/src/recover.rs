@@ -147,7 +147,7 @@ impl Recovery {
 }
 
 #[doc(hidden)]
-pub use crate::{publisher::broker_config, start::mark_restored};
+pub use crate::start::mark_restored;
 
 /// Sets those of these broker keys for the whole cluster that it does not set yet, and returns them.
 ///

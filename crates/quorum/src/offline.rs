@@ -122,19 +122,6 @@ impl OfflineLog {
         self.disk.files.write(id, &contents, self.disk.clock.now_ms(), values)
     }
 
-    /// Atomically replaces the records of [`Self::start_over`], unless a node has run with them. Returns false if one has.
-    ///
-    /// # Errors
-    /// Returns an error if the snapshot cannot be written; then nothing has changed.
-    #[doc(hidden)]
-    pub fn amend_start(&self, values: impl Iterator<Item = Bytes>) -> Result<bool, StorageError> {
-        let has_run = self.disk.store.get(&Key::QuorumState)?.is_some();
-        let Some((id, contents)) = self.disk.recover_state()?.snapshot.filter(|_| !has_run) else {
-            return Ok(false);
-        };
-        self.disk.files.write(id, &contents, self.disk.clock.now_ms(), values).map(|()| true)
-    }
-
     /// Replaces the metadata log by that of a new cluster with these records, in a directory that is not in use yet. Its voter
     /// is this node, or with a static quorum those of the configuration. `random` chooses an epoch with which the nodes of
     /// earlier clusters do not mix.

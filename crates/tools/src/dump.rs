@@ -22,8 +22,10 @@ use klamm_client::admin::configs::{self, Kind};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::groups;
-use klamm_client::reader::{Scan, check_topic, extents};
+use klamm_client::offsets::list_offsets;
+use klamm_client::reader::{Extent, Scan, check_topic, extents};
 use klamm_command::Run;
+use klamm_config::remote::{ENABLE, URL};
 use klamm_protocol::batch::RecordView;
 use klamm_registry::TOPIC as SCHEMAS_TOPIC;
 use klamm_security::acl::{AclParts, Operation, PatternType, Permission, ResourceType};
@@ -35,6 +37,8 @@ use klamm_seed::source::LINE_BYTES_MAX;
 
 /// Source of a value that was set for the topic (`ConfigSource.DYNAMIC_TOPIC_CONFIG`).
 const TOPIC_SOURCE: i8 = 1;
+/// Asks for the first offset on the leader's disk.
+const EARLIEST_LOCAL: i64 = -4;
 /// Length of a YAML key above which it needs the explicit form, with `?`. The limit is 1,024 characters.
 const IMPLICIT_KEY_BYTES_MAX: usize = 1_000;
 
@@ -187,6 +191,22 @@ async fn commits(cluster: &Cluster) -> Result<BTreeMap<TopicPartition, Vec<Commi
     Ok(commits)
 }
 
+fn is_true(value: &str) -> bool {
+    value.trim().eq_ignore_ascii_case("true")
+}
+
+/// True if the leader has neither the first records nor tiered storage. A fetch would be retried until its timeout.
+async fn needs_tiered_storage(cluster: &Cluster, extent: &Extent) -> Result<bool, Failure> {
+    let leader = cluster.leader(&extent.partition).await?.to_string();
+    let configs = configs::describe(cluster, Kind::Broker, &leader).await?;
+    let value = |name: &str| configs.iter().find(|config| config.name.as_str() == name)?.value.as_deref();
+    if value(ENABLE).is_none_or(is_true) || value(URL).is_some_and(|url| !url.is_empty()) {
+        return Ok(false);
+    }
+    let local = list_offsets(cluster, [(extent.partition.clone(), EARLIEST_LOCAL)]).await?;
+    Ok(local.into_values().flatten().any(|first| first.offset > extent.start))
+}
+
 /// Name for the records of a topic that is unique also on a file system that ignores case.
 fn file_name(topic: &str, taken: &mut BTreeSet<String>) -> String {
     let (mut name, mut number) = (format!("{topic}.jsonl"), 1);
@@ -216,6 +236,15 @@ impl Dumper<'_> {
         let extents = extents(self.cluster, name).await?;
         for extent in &extents {
             let partition = &extent.partition;
+            if config.get("remote.storage.enable").is_some_and(|value| is_true(value))
+                && Box::pin(needs_tiered_storage(self.cluster, extent)).await.unwrap_or(false)
+            {
+                return Err(Failure::Failed(format!(
+                    "topic {name}, partition {}: its first records are in tiered storage, which its broker is not \
+                     configured for. Start the broker with --remote",
+                    partition.partition
+                )));
+            }
             let (mut scan, mut count) = (Scan::new(self.cluster, extent), 0);
             while let Some(view) = scan.next().await? {
                 // A seeded marker would pass for a second registry, and block registrations.
@@ -237,9 +266,9 @@ impl Dumper<'_> {
         }
         check_topic(self.cluster, name, id).await?;
         // Records may be older than the validation of schemas, or their schema may be deleted.
-        let validations = config.iter().filter(|(key, value)| {
-            file.is_some() && klamm_config::schemas::is_key(key) && value.trim().eq_ignore_ascii_case("true")
-        });
+        let validations = config
+            .iter()
+            .filter(|(key, value)| file.is_some() && klamm_config::schemas::is_key(key) && is_true(value));
         load_config.extend(validations.map(|(key, _)| (key.clone(), "false".to_owned())));
         let mut text = format!("  {}:\n    partitions: {}\n", json_string(name), extents.len());
         text += &config_text("config", &config);

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use super::coverage::{ID, image};
 use super::{Running, TOPIC};
-use crate::capture::{Scope, capture};
+use crate::capture::{Preference, Scope, capture};
 use crate::coverage::Census;
 use crate::error::failed;
 use crate::pauses::{PAUSE_MS_MAX, Pauses};
@@ -82,7 +82,12 @@ fn run(
         answer(node, request)
             .map_or_else(|| failed("refused".to_owned()), |answer| Ok(answer.to_string().into()))
     };
-    let captured = capture(scope, &preferred.iter().copied().collect(), &ask).unwrap();
+    let captured = capture(
+        scope,
+        &Preference { copied: preferred.iter().copied().collect(), ..Preference::default() },
+        &ask,
+    )
+    .unwrap();
     let result =
         (captured.held.iter().map(|one| one.node).collect(), captured.is_consistent, order.lock().clone());
     drop(captured);

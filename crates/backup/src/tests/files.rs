@@ -100,7 +100,7 @@ fn expired_records_are_held_until_they_are_released() {
     let running = Running::new();
     let report = report_of(&running);
     assert!(
-        report.contains("beyond their retention: orders-0.") && report.contains(RELEASE_RETENTION),
+        report.contains("on hold for the 1 restored topic(s)") && report.contains(RELEASE_RETENTION),
         "{report}"
     );
     let node = running.runtime.block_on(Node::start(&running.path("restored")));
@@ -114,17 +114,16 @@ fn expired_records_are_held_until_they_are_released() {
 }
 
 #[test]
-fn the_first_start_holds_what_its_own_configuration_would_delete() {
+fn the_hold_depends_on_neither_the_configuration_nor_the_time_of_a_start() {
     let running = Running::with(&[("log.retention.hours", "-1")]);
-    assert!(!report_of(&running).contains("hold"));
-    let config =
-        klamm_config::BrokerConfig::from_static([("log.retention.hours".into(), "1".into())].into()).unwrap();
-    // The first attempt is early, and fails.
-    for now_ms in [2_000, 3_602_000] {
-        crate::hold_at_first_start(&running.path("restored"), &config, now_ms).unwrap();
-    }
-    let node = running.runtime.block_on(Node::start(&running.path("restored")));
-    assert!(node.logs.get(running.log.topic_id(), 0).unwrap().is_held());
+    report_of(&running);
+    let node = running
+        .runtime
+        .block_on(Node::start_with(&running.path("restored"), &[("log.retention.hours", "1")]));
+    node.logs.apply_retention_at(i64::MAX / 2);
+    assert_eq!(values(&node.logs.get(running.log.topic_id(), 0).unwrap()).len(), 2);
+    let later = running.runtime.block_on(node.create("later", 1));
+    assert!(!node.logs.get(later, 0).unwrap().is_held());
 }
 
 #[test]

@@ -8,6 +8,7 @@ use super::files::restore_report;
 use super::series::{add_blob_file, downloads, keep};
 use super::{FREELY, Running, alone, assert_fails, contents, values};
 use crate::backup::{self, Terms};
+use crate::capture::Scope;
 use crate::error::Result;
 use crate::founding::extend_lineage;
 use crate::lineage::Lineage;
@@ -148,4 +149,45 @@ fn a_fork_loses_no_side_until_one_takes_over() {
         Vec::from_iter(Lineage::of(restored.original_image()).0.into_iter().map(|one| one.from)),
         ids()
     );
+}
+
+#[test]
+fn the_command_of_an_earlier_release_does_not_hide_a_fork() {
+    let running = Running::new();
+    running.backup(FREELY).unwrap();
+    let (copy, repository) = (copy_of(&running), running.repository());
+    (0..2).for_each(|_| drop(copy(Terms::default()).unwrap()));
+    let ids = repository.ids().unwrap();
+    let mut manifest = serde_json::json!(repository.manifest(&ids[2]).unwrap());
+    manifest.as_object_mut().unwrap().remove("writer");
+    repository.put(&manifest_name(&ids[2]), manifest.to_string().into()).unwrap();
+    for _ in 0..2 {
+        assert!(running.backup_on(keep(1)).unwrap().contains(&format!("--take-over {}", ids[2])));
+        assert!(repository.ids().unwrap().starts_with(&ids[1..]));
+    }
+}
+
+#[test]
+fn a_rerun_avoids_a_node_that_has_failed_verification_and_does_not_report_it() {
+    let running = Running::new();
+    running.backup(FREELY).unwrap();
+    add_blob_file(&running, 9);
+    let unaware = running.ask(Request::Begin).unwrap();
+    flip(&running.path("data/store"), 9);
+    assert_fails(running.backup(FREELY), "fails verification");
+    let ask = |_, request| Ok(if request == Request::Begin { unaware.clone() } else { "true".into() });
+    let (scope, terms) =
+        (Scope { live: vec![1, 2], ..alone() }, Terms { is_dry_run: true, ..Terms::default() });
+    let plan = backup::run(&running.repository(), &scope, terms, &ask, FREELY).unwrap();
+    assert!(plan.starts_with("Node 2 "), "{plan}");
+}
+
+#[test]
+fn checkpoints_are_released_before_pruning() {
+    let running = Running::new();
+    let ask = |_, request| {
+        assert!(!matches!(request, Request::Complete { .. }) || running.checkpoint_count() == 0);
+        running.ask(request)
+    };
+    running.backup_through(&ask).unwrap();
 }

@@ -355,27 +355,3 @@ fn a_restore_restarts_the_retention_of_offsets_and_of_empty_groups() {
         CommittedOffset { commit_timestamp_ms: 900, ..decode_offset(before).unwrap() }
     );
 }
-
-#[test]
-fn a_compacted_topic_is_held_while_a_group_is_behind_its_cleaner() {
-    let replicas = Replicas::new();
-    (0..3).for_each(|_| replicas.produce(BatchBuilder::new()));
-    let mut ops = Ops::new();
-    ops.put(
-        &klamm_storage::Key::CleanerCheckpoint { partition: replicas.log(TOPIC).id() },
-        2_i64.to_be_bytes().to_vec(),
-    );
-    replicas.manager.store().commit_blocking(ops, Durability::Process).unwrap();
-    let config =
-        klamm_config::BrokerConfig::from_static([("log.cleanup.policy".into(), "compact".into())].into())
-            .unwrap();
-    for (offset, expected) in [(1, &["orders-0"][..]), (2, &[])] {
-        replicas.commit(BatchBuilder::new(), offset);
-        let (image, logs) = (&mut replicas.image.clone(), &logs_of(&replicas.image, &replicas.manager));
-        let repairs = &Repairs::plan(image, logs, Reset::All).unwrap();
-        assert_eq!(
-            crate::retention::hold_expired(image, (0, &config), (logs, repairs), &[].into(), 0).unwrap(),
-            expected
-        );
-    }
-}

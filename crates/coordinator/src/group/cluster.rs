@@ -1,5 +1,6 @@
 //! View of the cluster for groups: topics, and the session and heartbeat configuration of groups.
 
+use std::collections::HashSet;
 use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
@@ -147,6 +148,9 @@ pub struct ClusterView {
     pub share_times: GroupTimes,
     /// Defaults for streams groups.
     pub streams_times: StreamsTimes,
+    /// Topics whose committed offsets do not expire, or `*` for all.
+    #[doc(hidden)]
+    pub held_topics: Arc<HashSet<String>>,
     topics: OrdMap<Arc<str>, Arc<Topic>>,
     names: OrdMap<Uuid, Arc<str>>,
     group_times: OrdMap<Arc<str>, GroupTimes>,
@@ -164,6 +168,7 @@ impl ClusterView {
             times: GroupTimes::default(),
             share_times: GroupTimes::default(),
             streams_times: StreamsTimes::default(),
+            held_topics: Arc::default(),
             topics: OrdMap::new(),
             names: OrdMap::new(),
             group_times: OrdMap::new(),

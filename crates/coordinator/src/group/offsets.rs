@@ -234,7 +234,7 @@ impl Offsets {
         events
     }
 
-    /// Returns tombstones for expired offsets of a group (KIP-211). Offsets of subscribed topics do not expire. The
+    /// Returns tombstones for expired offsets of a group (KIP-211). Offsets of subscribed or held topics do not expire. The
     /// retention time starts with the commit if the group has members, otherwise when it became empty.
     pub(super) fn expire(
         &self,
@@ -242,6 +242,7 @@ impl Offsets {
         group: &Group,
         now_ms: TimestampMs,
         retention_ms: i64,
+        is_held: impl Fn(&str) -> bool,
     ) -> Expired {
         let Some(topics) = self.by_group.get(group_id) else {
             return Expired { tombstones: Vec::new(), is_last: true };
@@ -251,9 +252,9 @@ impl Offsets {
         };
         let mut expired = Expired { tombstones: Vec::new(), is_last: true };
         for (topic, partitions) in topics {
-            let subscribed = group.is_subscribed_to(topic);
+            let is_kept = group.is_subscribed_to(topic) || is_held(topic);
             for (partition, offset) in partitions {
-                if !subscribed && condition.is_expired(offset, now_ms, retention_ms) {
+                if !is_kept && condition.is_expired(offset, now_ms, retention_ms) {
                     expired.tombstones.push(tombstone(group_id, topic, *partition));
                 } else {
                     expired.is_last = false;
@@ -338,7 +339,8 @@ impl GroupCore {
         group: &Group,
     ) -> Expired {
         let retention_ms = self.settings.offsets_retention_ms;
-        let mut expired = self.offsets.expire(group_id, group, now_ms, retention_ms);
+        let is_held = |topic: &str| [topic, "*"].iter().any(|name| self.cluster.held_topics.contains(*name));
+        let mut expired = self.offsets.expire(group_id, group, now_ms, retention_ms, is_held);
         if self.transactional.has_group(group_id) {
             expired.is_last = false;
             expired.tombstones.retain(|event| {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::{MultipartUpload, ObjectStoreExt as _, PutPayload};
 use tokio_util::task::AbortOnDropHandle;
@@ -122,6 +122,46 @@ impl Bucket {
             self.name_of(other, LOG),
             self.url()
         )))
+    }
+
+    /// Reads a whole segment with its indexes, and checks every batch. `progress` gets the size of each chunk, and may block.
+    ///
+    /// # Errors
+    /// The segment is damaged, a request fails, or `progress` does.
+    #[doc(hidden)]
+    pub async fn verify<E: From<RemoteError>>(
+        &self,
+        segment: &Segment,
+        chunk_bytes: u64,
+        mut progress: impl FnMut(u64) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let files = self.index_files(segment).await?;
+        Lookup::new(segment, &files).map_err(|problem| self.damaged_indexes(segment, problem))?;
+        files.epochs().and(files.producers()).map_err(|problem| self.damaged_indexes(segment, problem))?;
+        let damaged = |error: BatchError| self.damaged_segment(segment, error);
+        let (mut unchecked, mut position, mut next) = (BytesMut::new(), 0, 0);
+        while position < segment.bytes {
+            let end = segment.bytes.min(position + chunk_bytes);
+            unchecked.extend_from_slice(&self.read_segment(segment, position..end).await?);
+            while let Some(length) =
+                stated_length(&unchecked).map_err(damaged)?.filter(|length| *length <= unchecked.len())
+            {
+                let batch = BatchView::first(&unchecked.split_to(length).freeze()).map_err(damaged)?;
+                // The checksum does not cover the base offset.
+                if !batch.crc_matches()
+                    || !(next..segment.end).contains(&batch.base_offset())
+                    || !(segment.start..segment.end).contains(&batch.last_offset())
+                {
+                    return Err(self
+                        .damaged_segment(segment, "the checksum or the offset of a batch is wrong")
+                        .into());
+                }
+                next = batch.last_offset() + 1;
+            }
+            progress(end - position)?;
+            position = end;
+        }
+        if unchecked.is_empty() { Ok(()) } else { Err(damaged(BatchError::Truncated).into()) }
     }
 
     /// Returns the records of the first batch that reaches an offset.

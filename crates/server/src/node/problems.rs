@@ -81,7 +81,7 @@ fn held_topics(broker: &BrokerHandles, sees: Sees<'_>) -> Option<Finding> {
     let cause =
         format!("Retention deletes nothing from these topics, so that their restored records stay: {names}.");
     let fix = format!(
-        "Raise the retention of the topics whose old records you need. Then run `{RELEASE_RETENTION}`."
+        "Raise the retention of the topics whose old records you need, and let the consumers catch up. Then run `{RELEASE_RETENTION}`."
     );
     (!names.is_empty())
         .then(|| Kind::RetentionHeld.found(cause, &fix).titled("Retention is on hold".to_owned()))

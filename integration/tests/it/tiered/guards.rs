@@ -218,3 +218,47 @@ fn a_restored_cluster_erases_the_preserved_segments_of_a_topic_that_was_deleted_
     let _node = start_on(&url, path("new").as_ref(), &["--override=klamm.log.preserve.ms=1"]);
     until("the erasure", PATIENCE, || (!has_segments()).then_some(()));
 }
+
+/// Returns a directory with `bucket`, and with a `backup` whose records are only there.
+fn backup_of_tiered_records() -> tempfile::TempDir {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let root = scratch.path().display();
+    let node = start_on(&format!("{root}/bucket"), &scratch.path().join("original"), &[]);
+    create_tiered(node.bootstrap(), "");
+    tier(node.bootstrap(), "a");
+    tool(node.bootstrap(), &format!("backup {root}/backup"), "").success().contains("only in tiered storage");
+    scratch
+}
+
+#[test]
+fn a_backup_is_verified_only_if_its_tiered_records_are_readable() {
+    let scratch = backup_of_tiered_records();
+    let (root, bucket) = (scratch.path().display(), scratch.path().join("bucket"));
+    let verify = || klamm(&format!("backup {root}/backup --verify"), "", &[]);
+    verify().success().contains("complete and verified");
+    let children = |path| fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut objects = children(bucket.clone()).flat_map(children).flat_map(children);
+    let segment = objects.find(|path| path.extension().is_some_and(|end| end == "log")).expect("a segment");
+    let mut bytes = fs::read(&segment).expect("its batches");
+    *bytes.last_mut().expect("a record") ^= 1;
+    fs::write(segment, bytes).expect("a write");
+    let damaged = verify();
+    fs::remove_dir_all(bucket).expect("a removal");
+    let unreadable = verify();
+    assert_eq!((damaged.code, unreadable.code), (1, 1));
+    assert!(damaged.stderr.contains("all of orders-0 at the offsets 0 to 0"), "{}", damaged.stderr);
+    assert!(unreadable.stderr.contains("NOT VERIFIED"), "{}", unreadable.stderr);
+}
+
+#[test]
+fn the_export_of_a_tiered_topic_asks_for_its_bucket() {
+    let scratch = backup_of_tiered_records();
+    let (root, copy) = (scratch.path().display(), scratch.path().join("copy"));
+    let report = klamm(&format!("restore {root}/backup --data-dir {root}/copy"), "", &[]).success().stdout;
+    let url =
+        report.split_once("  klamm --remote ").and_then(|(_, rest)| rest.split(' ').next()).expect("a URL");
+    let dump = |node: Klamm| tool(node.bootstrap(), &format!("dump {root}/saved --topic orders"), "");
+    let refusal = dump(Klamm::spawn_in(&copy, &[]).expect("the node starts")).stderr;
+    assert!(refusal.contains("Start the broker with --remote"), "{refusal}");
+    dump(start_on(url, &copy, &[])).success().contains("1 records");
+}

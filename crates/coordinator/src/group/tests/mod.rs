@@ -332,3 +332,18 @@ proptest! {
         assert_eq!(world.runtime.core.offsets.count(), 0);
     }
 }
+
+#[test]
+fn the_offsets_of_a_held_topic_do_not_expire() {
+    for (held, expected) in [("t", 1), ("*", 0), ("other", 2)] {
+        let (world, mut view) = (World::new(1), ClusterView::empty());
+        view.held_topics = Arc::new([held.to_owned()].into());
+        let mut runtime = Simulation::start(GroupCore::new(world.settings.clone(), Arc::new(view)), 0);
+        for who in 0..2 {
+            runtime.ask(|core, now_ms| core.commit_offsets(now_ms, world.commit_request(who, 0, false)));
+        }
+        let id: Arc<str> = GROUPS[0].into();
+        let expired = runtime.core.expire_group_offsets(1_000_000, &id, &runtime.core.groups[&id]);
+        assert_eq!((expired.tombstones.len(), expired.is_last), (expected, expected == 2), "{held}");
+    }
+}

@@ -85,6 +85,7 @@ impl GroupMetadataListener {
 
     fn set_timeouts(&self, image: &Image, view: &mut ClusterView) {
         let config = self.broker_config(image);
+        view.held_topics = Arc::new(config.held_topics().map(str::to_owned).collect());
         view.times = GroupTimes {
             session_timeout_ms: config.group_consumer_session_timeout_ms,
             heartbeat_interval_ms: config.group_consumer_heartbeat_interval_ms,
