@@ -37,6 +37,8 @@ pub struct Writer<'a> {
     pub schema: &'a Schema,
     /// Full name of a Protobuf message.
     pub message: Option<String>,
+    /// A warning if a part of the record does not match this type, and was left undecoded.
+    pub corrupt: Option<String>,
     /// Full name of an Avro record.
     record: Option<&'a str>,
 }
@@ -181,13 +183,13 @@ impl Decoder {
         let payload = header.map_or(Ok(rest.into()), |_| schema.parsed.join_indexes(part, rest, bytes));
         let mismatch = |error| Error::Invalid(format!("it does not match schema {id}: {error}"));
         let payload = payload.map_err(mismatch)?;
-        let json = schema.decode(&payload, self.validates, notation).map_err(mismatch)?;
+        let (json, corrupt) = schema.decode(&payload, self.validates, notation).map_err(mismatch)?;
         guesses.has_decoded = true;
         let (message, record) = match &schema.parsed {
             AnySchema::Protobuf(file) => (file.message_name(&payload).ok(), None),
             AnySchema::Avro(types) => (None, types.record_name(&payload)),
             AnySchema::Json(_) => (None, None),
         };
-        Ok((Decoded { id, json }, Writer { schema, message, record }))
+        Ok((Decoded { id, json }, Writer { schema, message, corrupt, record }))
     }
 }

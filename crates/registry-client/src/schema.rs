@@ -242,15 +242,16 @@ impl Schema {
     }
 
     /// Only JSON can be read without being `validated`. The plain notation shows it as it is, valid or not.
+    /// Also returns a warning if a part is corrupt.
     pub(super) fn decode(
         &self,
         payload: &[u8],
         validated: bool,
         notation: Notation,
-    ) -> Result<String, RecordError> {
-        match &self.parsed {
+    ) -> Result<(String, Option<String>), RecordError> {
+        let json = match &self.parsed {
             AnySchema::Avro(schema) => schema.decode_as(payload, notation),
-            AnySchema::Protobuf(schema) => schema.decode_as(payload, notation),
+            AnySchema::Protobuf(schema) => return schema.decode_partly(payload, notation),
             AnySchema::Json(schema) => match str::from_utf8(payload) {
                 Ok(json) if notation == Notation::Plain => {
                     Ok(connect::to_plain(&self.json_shape, &tree(json)?)?.to_text(Dialect::Standard))
@@ -258,7 +259,8 @@ impl Schema {
                 Ok(json) if !validated => Ok(tree(json)?.to_text(Dialect::JsonSchema)),
                 _ => schema.decode(payload),
             },
-        }
+        };
+        Ok((json?, None))
     }
 
     /// `message` selects one in a Protobuf schema. Only JSON can be written without being `validated`.

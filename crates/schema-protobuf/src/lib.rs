@@ -159,7 +159,16 @@ impl ProtobufSchema {
     }
 
     pub fn decode_as(&self, payload: &[u8], notation: Notation) -> Result<String, RecordError> {
-        self.with_message(payload, |name, bytes| self.records()?.decode(name, bytes, notation))
+        self.with_message(payload, |name, bytes| Ok(self.records()?.decode(name, bytes, notation, true)?.0))
+    }
+
+    /// Like [`Self::decode_as`], but shows a corrupt `Any` as its bytes, and also returns a warning for the first.
+    pub fn decode_partly(
+        &self,
+        payload: &[u8],
+        notation: Notation,
+    ) -> Result<(String, Option<String>), RecordError> {
+        self.with_message(payload, |name, bytes| self.records()?.decode(name, bytes, notation, false))
     }
 
     /// The shape of the message with this full name, or else of the first.

@@ -11,7 +11,8 @@ use crate::error::Error;
 use klamm_protocol::batch::RecordView;
 use klamm_registry::Part;
 use klamm_registry_client::{
-    ByWriter, Client, Decoder, Deserialized, Deserializer, Format, History, Notation, Scalar, as_text, stored,
+    ByWriter, Client, Decoder, Deserialized, Deserializer, Format, History, Notation, Scalar, as_text,
+    part_name, stored,
 };
 use klamm_schema::value::connect::Envelope;
 use klamm_schema::value::{Envelopes, Reading, Shape};
@@ -128,6 +129,8 @@ pub(crate) struct Contents {
     keys: ByWriter<Option<Shape>>,
     envelopes: Envelopes,
     has_text: bool,
+    /// The warning for the first one that was only partly decoded.
+    pub corrupt: Option<String>,
 }
 
 fn unavailable(error: klamm_registry_client::Error) -> Error {
@@ -154,6 +157,7 @@ impl Contents {
             keys: ByWriter::default(),
             envelopes: Envelopes::default(),
             has_text: false,
+            corrupt: None,
         }
     }
 
@@ -260,6 +264,14 @@ impl Contents {
         Ok(Some(match self.deserializer.read(&self.topic, record, part, Notation::Plain).await {
             Ok(Deserialized::Null) => return Ok(None),
             Ok(Deserialized::Registered { decoded, writer, resolved }) => {
+                if let (None, Some(problem)) = (&self.corrupt, &writer.corrupt) {
+                    self.corrupt = Some(format!(
+                        "{}: some {}s are only partly decoded. First, at offset {}: {problem}",
+                        self.topic,
+                        part_name(part),
+                        record.offset
+                    ));
+                }
                 if part == Part::Key && self.keys.position(decoded.id, &writer).is_none() {
                     self.keys.push(decoded.id, &writer, writer.schema.shape(writer.name()));
                 }

@@ -169,13 +169,25 @@ impl<'a> Loader<'a> {
         }
     }
 
+    /// True until a value has shown whether a column hides a field.
+    pub fn needs_members(&self) -> bool {
+        self.members.is_none() && !self.source.columns.is_empty()
+    }
+
+    /// Notes the names in a value, which need not be among those of the query.
+    pub async fn note_members(&mut self, record: &RecordView) {
+        let first = self.values.contents.decode(record, self.bytes_max).await.ok().flatten();
+        self.members = Some(first.iter().flat_map(Content::members).collect());
+        // It is reported only if the query uses this value.
+        self.values.contents.corrupt = None;
+    }
+
     /// Adds a record, as [`Tables::insert`](crate::database::Tables::insert) takes it. Those of a partition must come in
     /// their order.
     pub async fn add(&mut self, partition: i32, record: &RecordView) -> Result<(), Error> {
         let bytes_max = self.bytes_max;
-        if self.members.is_none() && record.value.is_some() && !self.source.columns.is_empty() {
-            let first = Box::pin(self.values.contents.decode(record, bytes_max)).await.ok().flatten();
-            self.members = Some(first.iter().flat_map(Content::members).collect());
+        if self.needs_members() && record.value.is_some() {
+            Box::pin(self.note_members(record)).await;
         }
         let [has_key, has_value, has_fields] = DECODED.map(|column| self.uses(column));
         let key = if has_key { self.keys.contents.decode(record, bytes_max).await? } else { None };
@@ -321,6 +333,8 @@ impl<'a> Loader<'a> {
                 None => side.unusable.report(&mut self.input),
             }
         }
+        let of_values = self.values.contents.corrupt.take().or(self.fields.contents.corrupt.take());
+        self.input.doubts.extend(self.keys.contents.corrupt.take().into_iter().chain(of_values));
         let is_reported = self.uses(Column::Value);
         Ok((self.input, if is_reported { Unusable::default() } else { self.fields.unusable }))
     }

@@ -129,6 +129,13 @@ impl Snapshot {
             loader.input.expired += length(&scan.expired);
             loader.input.unsettled += u64::from(scan.may_lack_keys);
         }
+        // `offset = 3` may have found nothing because it meant a field. Only a warning depends on this, so it may fail.
+        if loader.needs_members()
+            && !areas.contains(&Area::ALL)
+            && let Ok(Some(record)) = Box::pin(any_value(cluster, &loader.source.topic, range)).await
+        {
+            Box::pin(loader.note_members(&record)).await;
+        }
         // A scan that is empty or cut has not checked it.
         if let Some(Extent { partition, topic_id, .. }) = self.extents.first() {
             let checked = check_topic(cluster, &partition.topic, *topic_id).await;
@@ -152,6 +159,15 @@ async fn newest_envelope(
         .newest(tails, |record| envelope(record).is_some())
         .await
         .map_err(|failure| unreadable(topic, &failure))
+}
+
+/// A recent record with a value, from the first partition that is not empty.
+async fn any_value(cluster: &Arc<Cluster>, topic: &str, range: &Range) -> Result<Option<RecordView>, Error> {
+    let all = Snapshot::take(cluster, topic, range, &[Area::ALL]).await?.extents;
+    let Some(extent) = all.iter().find(|extent| extent.start < extent.stable) else { return Ok(None) };
+    let tail = vec![(extent.partition.partition, extent.start..extent.stable)];
+    let mut chunks = Chunks::new(cluster, topic, extent.topic_id, Default::default());
+    Ok(chunks.newest(tail, |record| record.value.is_some()).await?)
 }
 
 fn length(offsets: &std::ops::Range<Offset>) -> u64 {

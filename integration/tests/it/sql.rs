@@ -192,6 +192,55 @@ fn rows_are_streamed_until_the_reader_has_enough() {
     }
 }
 
+/// A broker whose topic `t` has one Protobuf record, with 3 in the field `offset` and a truncated `Any`.
+fn with_protobuf() -> Klamm {
+    let directory = TempDir::new().expect("a temporary directory");
+    let seed = directory.path().join("seed.yaml");
+    let text = r#"
+schemas:
+  t-value:
+    type: PROTOBUF
+    schema: 'syntax = "proto3"; import "google/protobuf/any.proto";
+      message M { int32 offset = 1; google.protobuf.Any a = 2; int32 partition = 3; }'
+topics: { t: { records: [{ value: { base64: "AAAAAAEACAMSCAoDdC9NEgEI" } }] } }"#;
+    fs::write(&seed, text).expect("a file");
+    let broker = Klamm::spawn(&["--schema-registry=127.0.0.1:0", "--seed", &seed.display().to_string()]);
+    let ready = format!("{}/readyz", broker.admin_url());
+    until("the seed", PATIENCE, || integration::http::get(&ready).filter(|answer| answer.status == 200));
+    broker
+}
+
+#[test]
+fn a_hidden_field_gets_its_warning_if_nothing_is_read() {
+    let broker = with_protobuf();
+    for name in ["offset", "partition"] {
+        let query = format!("select value from t where {name} = 30");
+        let (_, report) = sql(broker.bootstrap(), &["--schema-registry", broker.registry_url()], &query, 0);
+        assert!(
+            report.contains("read 0 records") && report.contains(&format!("value->>'{name}'")),
+            "{report}"
+        );
+        assert!(!report.contains("corrupt"), "{report}");
+    }
+}
+
+#[test]
+fn a_corrupt_any_is_a_warning_in_sql_and_consume() {
+    let broker = with_protobuf();
+    for (arguments, expected) in [
+        (&["sql", "select value from t"][..], r#"{"offset":3,"#),
+        (&["sql", "select a from t"], r#""@bytes":"CA==""#),
+        (&["consume", "--topic", "t", "--from-beginning", "--max-messages", "1"], r#"{"offset":3,"#),
+    ] {
+        let servers = ["-b", broker.bootstrap(), "--schema-registry", broker.registry_url()];
+        let output =
+            Command::new(binary()).args(arguments).args(servers).output().expect("klamm can be started");
+        let [rows, report] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+        assert!(output.status.success() && rows.contains(expected), "{rows}{report}");
+        assert!(report.contains("corrupt Any of type M"), "{report}");
+    }
+}
+
 #[test]
 fn acls_apply() {
     let directory = TempDir::new().expect("a temporary directory");

@@ -14,22 +14,26 @@ use super::pool::declared_name;
 use super::{ANY, Fault, Records, any_name, opaque, plain};
 use crate::limits::DECODED_BYTES;
 
+/// Also describes the first corrupt `Any`, which is an error if it `is_strict`.
 pub fn to_json(
     records: &Records,
     descriptor: MessageDescriptor,
     bytes: &[u8],
     notation: Notation,
-) -> Result<String, Fault> {
+    is_strict: bool,
+) -> Result<(String, Option<String>), Fault> {
     let mut writer = Writer {
         records,
         is_plain: notation == Notation::Plain,
         json: String::new(),
         decoded_bytes: 0,
         depth: 0,
+        is_strict,
+        corrupt: None,
     };
     let message = writer.decode(descriptor, bytes)?;
     writer.message(&message)?;
-    Ok(writer.json)
+    Ok((writer.json, writer.corrupt))
 }
 
 /// How a message appears in JSON.
@@ -64,6 +68,8 @@ struct Writer<'a> {
     json: String,
     decoded_bytes: usize,
     depth: usize,
+    is_strict: bool,
+    corrupt: Option<String>,
 }
 
 impl Writer<'_> {
@@ -115,12 +121,34 @@ impl Writer<'_> {
         self.json.push('{');
         self.key("@type");
         write_string(url, &mut self.json);
-        let Some(descriptor) = self.records.pool.get_message_by_name(any_name(url)) else {
-            self.key(opaque::BYTES);
-            write_string(&BASE64_STANDARD.encode(bytes), &mut self.json);
-            self.json.push('}');
-            return Ok(());
-        };
+        let (name, length, depth) = (any_name(url), self.json.len(), self.depth);
+        match self.records.pool.get_message_by_name(name).map(|descriptor| self.packed(descriptor, bytes)) {
+            Some(Ok(())) => {}
+            Some(Err(fault)) if self.is_strict || fault.is_limit => return Err(fault),
+            Some(Err(fault)) => {
+                self.json.truncate(length);
+                self.depth = depth;
+                self.opaque(bytes);
+                let error = fault.into_error().to_string();
+                self.key("@error");
+                write_string(&error, &mut self.json);
+                self.corrupt.get_or_insert_with(|| {
+                    format!("a corrupt Any of type {name} is shown as its bytes ({error})")
+                });
+            }
+            None => self.opaque(bytes),
+        }
+        self.json.push('}');
+        Ok(())
+    }
+
+    fn opaque(&mut self, bytes: &[u8]) {
+        self.key(opaque::BYTES);
+        write_string(&BASE64_STANDARD.encode(bytes), &mut self.json);
+    }
+
+    /// Writes the contents of an `Any` as further members of its object.
+    fn packed(&mut self, descriptor: MessageDescriptor, bytes: &[u8]) -> Result<(), Fault> {
         let has_fields =
             form(&descriptor) == Form::Object && descriptor.full_name() != "google.protobuf.Empty";
         let inner = self.decode(descriptor, bytes)?;
@@ -132,7 +160,6 @@ impl Writer<'_> {
             self.key("value");
             self.message(&inner)?;
         }
-        self.json.push('}');
         Ok(())
     }
 
@@ -230,5 +257,5 @@ impl Writer<'_> {
 }
 
 fn too_large() -> Fault {
-    Fault::new(format!("decoding takes more than {DECODED_BYTES} bytes; use smaller records"))
+    Fault::limit(&format!("decoding takes more than {DECODED_BYTES} bytes; use smaller records"))
 }

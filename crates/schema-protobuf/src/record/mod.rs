@@ -34,6 +34,8 @@ pub struct Fault {
     /// The innermost step is first.
     steps: Vec<String>,
     description: String,
+    /// True if the record exceeds a limit, which concerns all of it.
+    is_limit: bool,
 }
 
 /// Text from a record, on one line and of limited length.
@@ -48,7 +50,11 @@ fn excerpt(text: &str, characters: usize) -> String {
 
 impl Fault {
     pub fn new(description: impl AsRef<str>) -> Self {
-        Self { steps: Vec::new(), description: excerpt(description.as_ref(), 1_000) }
+        Self { steps: Vec::new(), description: excerpt(description.as_ref(), 1_000), is_limit: false }
+    }
+
+    fn limit(description: &str) -> Self {
+        Self { is_limit: true, ..Self::new(description) }
     }
 
     fn no_message(name: &str) -> Self {
@@ -56,7 +62,7 @@ impl Fault {
     }
 
     fn too_deep() -> Self {
-        Self::new(format!("messages are nested more than {RECORD_DEPTH} levels deep; flatten the record"))
+        Self::limit(&format!("messages are nested more than {RECORD_DEPTH} levels deep; flatten the record"))
     }
 
     fn in_field(mut self, name: &str) -> Self {
@@ -124,8 +130,14 @@ impl Records {
         Ok(plain::shape(&self.descriptor(name)?, &mut Default::default()))
     }
 
-    pub fn decode(&self, name: &str, bytes: &[u8], notation: Notation) -> Result<String, Fault> {
-        decode::to_json(self, self.descriptor(name)?, bytes, notation)
+    pub fn decode(
+        &self,
+        name: &str,
+        bytes: &[u8],
+        notation: Notation,
+        is_strict: bool,
+    ) -> Result<(String, Option<String>), Fault> {
+        decode::to_json(self, self.descriptor(name)?, bytes, notation, is_strict)
     }
 
     pub fn encode(&self, name: &str, json: &str, notation: Notation) -> Result<Vec<u8>, Fault> {

@@ -127,6 +127,25 @@ fn an_unknown_any_hides_only_itself() {
 }
 
 #[test]
+fn a_corrupt_any_hides_only_itself() {
+    let schema =
+        schema("message M { google.protobuf.Any a = 1; int32 n = 2; google.protobuf.Timestamp t = 3; }");
+    let any = |inner: &[u8]| delimited(1, &[delimited(1, b"t/p.M"), delimited(2, inner)].concat());
+    let decode = |bytes: &[u8]| schema.decode_partly(&first(bytes), klamm_schema::value::Notation::Confluent);
+    // A truncated field, and a time beyond the year 9999, which fails after a field was written.
+    for (inner, base64) in [(&[16][..], "EA=="), (&[26, 7, 8, 255, 255, 255, 255, 255, 127], "GgcI//////9/")]
+    {
+        let (json, warning) = decode(&[any(&any(inner)), vec![16, 7]].concat()).unwrap();
+        let start =
+            format!(r#"{{"a":{{"@type":"t/p.M","a":{{"@type":"t/p.M","@bytes":"{base64}","@error":""#);
+        assert!(json.starts_with(&start) && json.ends_with(r#""},"n":0},"n":7}"#), "{json}");
+        assert!(warning.unwrap().contains("corrupt Any of type p.M"));
+        schema.encode(&json).expect_err("corrupt bytes are not written again");
+    }
+    decode(&(0..500).fold(Vec::new(), |inner, _| any(&inner))).expect_err("too deep");
+}
+
+#[test]
 fn an_empty_any_can_be_written_back() {
     let schema = schema("message M { google.protobuf.Any a = 1; }");
     let empty = first(&delimited(1, b""));

@@ -19,8 +19,6 @@ use klamm_schema::value::connect::Envelope;
 const PURE: FunctionFlags = FunctionFlags::SQLITE_UTF8
     .union(FunctionFlags::SQLITE_DETERMINISTIC)
     .union(FunctionFlags::SQLITE_INNOCUOUS);
-/// The result of `klamm_order` for a word and a number or a time.
-const UNORDERED: i8 = 2;
 
 thread_local! {
     /// The first warning of each kind, until it is taken.
@@ -88,18 +86,18 @@ pub fn is_word(text: &str) -> bool {
 fn skip(text: &str, expected: &'static str) -> Value {
     warn(expected, || {
         format!(
-            "'{text:.80}' is not {expected}: calculations skip such values, which are neither less nor greater than {expected}"
+            "'{text:.80}' is not {expected}: such values are NULL in calculations, and for <, > and BETWEEN"
         )
     });
     Value::Null
 }
 
-/// Compares values of mixed fields: -1, 0, 1 or [`UNORDERED`].
-fn order(values: [ValueRef<'_>; 2]) -> Result<i8> {
+/// Compares values of mixed fields: -1, 0 or 1, and NULL for a word and a number or a time.
+fn order(values: [ValueRef<'_>; 2]) -> Result<Option<i8>> {
     let unordered = |other: ValueRef<'_>, expected| {
         let word = other.as_str().ok().filter(|text| is_word(text)).ok_or_else(|| not_a(other, expected))?;
         skip(word, expected);
-        Ok(UNORDERED)
+        Ok(None)
     };
     if let [Ok(one), Ok(other)] = values.each_ref().map(ValueRef::as_str) {
         return match [one, other].map(|text| time::instant(text).is_some()) {
@@ -108,18 +106,18 @@ fn order(values: [ValueRef<'_>; 2]) -> Result<i8> {
             [false, false] => match [one, other].map(number::is_numeral) {
                 [true, false] if is_word(other) => unordered(values[1], "a number"),
                 [false, true] if is_word(one) => unordered(values[0], "a number"),
-                _ => Ok(number::collate(one, other) as i8),
+                _ => Ok(Some(number::collate(one, other) as i8)),
             },
-            _ => Ok(time::collate(one, other) as i8),
+            _ => Ok(Some(time::collate(one, other) as i8)),
         };
     }
     match values.map(number::number) {
-        [Ok(Value::Integer(one)), Ok(Value::Integer(other))] => Ok(one.cmp(&other) as i8),
+        [Ok(Value::Integer(one)), Ok(Value::Integer(other))] => Ok(Some(one.cmp(&other) as i8)),
         [Ok(one), Ok(other)] => {
             let real = |value: &Value| {
                 <f64 as rusqlite::types::FromSql>::column_result(value.into()).unwrap_or(f64::NAN)
             };
-            Ok(real(&one).partial_cmp(&real(&other)).map_or(UNORDERED, |order| order as i8))
+            Ok(real(&one).partial_cmp(&real(&other)).map(|order| order as i8))
         }
         [Err(_), _] => unordered(values[0], "a number"),
         [_, Err(_)] => unordered(values[1], "a number"),

@@ -10,6 +10,7 @@ use super::topics::is_reserved;
 use super::unify::{unify, widest};
 use super::{Origin, Result, Rewriter, Term, Type, refuse};
 use crate::functions::time;
+use crate::seen::{BLANK, TEXT};
 use klamm_schema::value::decimal;
 use klamm_schema::value::time::{DAY, Kind, SECOND, Temporal};
 
@@ -155,7 +156,15 @@ impl<'a> Rewriter<'a> {
                 Type::Integer => result.kind = Type::Epoch(unit),
                 _ => result.traits.unit = Some(unit),
             },
-            ("/", ..) if result.kind == Type::Integer && result.traits.is_inferred => {
+            // Warnings belong to topics, so a query without one cannot have any.
+            ("/", ..)
+                if result.kind == Type::Integer
+                    && result.traits.is_inferred
+                    && !self.found.sources.is_empty() =>
+            {
+                if result.sql.contains(" AS NUMERIC)") {
+                    self.warn(None, "cast(… as numeric) leaves integers as they are: to divide with a fraction, write cast(… as decimal)");
+                }
                 // A record that is not read may have a fraction.
                 self.done.needs_all = true;
                 let Term { sql, origin, .. } = render("klamm_quotient", &terms, &Clauses::default());
@@ -272,7 +281,19 @@ impl<'a> Rewriter<'a> {
                 self.note_sorted(term);
                 if term.scalar().kind == Type::Text { term.clone() } else { term.scalar() }
             }
-            Takes::Months | Takes::Choice | Takes::Counted | Takes::Repeat(_) => term.clone(),
+            Takes::Counted => {
+                if term.traits.is_mixed
+                    && term.traits.is_inferred
+                    && term.origin.is_some()
+                    && term.document.kinds() & (TEXT | BLANK) != 0
+                {
+                    let warning =
+                        "count includes the words and blanks of a mixed field, which calculations skip";
+                    self.warn(term.document.source(), warning);
+                }
+                term.clone()
+            }
+            Takes::Months | Takes::Choice | Takes::Repeat(_) => term.clone(),
         })
     }
 

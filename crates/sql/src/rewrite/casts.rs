@@ -74,8 +74,11 @@ pub fn cast<'a>(term: &Term<'a>, target: Option<&ast::Type<'_>>) -> Result<Term<
         _ if has("int") => native(number()?, "INTEGER", value.unit().map_or(Type::Integer, Type::Epoch)),
         _ if has("blob") => native(term.text().bytes(), "BLOB", Type::Blob),
         _ if has("real floa doub") => native(number()?, "REAL", Type::Real),
-        // Strings of whole numbers become integers. An integer is only cast to get a fraction.
-        _ if has("num") && value.kind == Type::Text && value.number(false).kind == Type::Integer => {
+        // As in SQLite, whole numbers are integers. Other dialects keep the fraction of their quotient, so dividing them warns.
+        _ if has("num")
+            && (matches!(value.number(false).kind, Type::Integer | Type::Epoch(_))
+                || value.quoted().is_some_and(|text| text.parse::<i64>().is_ok())) =>
+        {
             let traits = Traits { is_inferred: true, ..Traits::default() };
             Term { traits, ..native(number()?, "NUMERIC", Type::Integer) }
         }

@@ -42,14 +42,11 @@ impl<'a> Rewriter<'a> {
             self.index([left, right], &mut terms);
         }
         let [left, right] = terms;
-        let results = match operator {
-            _ if !are_mixed => return Ok(format!("{} {operator} {}", left.sql, right.sql)),
-            "<" => "-1",
-            "<=" => "-1, 0",
-            ">=" => "0, 1",
-            _ => "1",
-        };
-        Ok(format!("klamm_order({}, {}) IN ({results})", left.sql, right.sql))
+        Ok(if are_mixed {
+            format!("klamm_order({}, {}) {operator} 0", left.sql, right.sql)
+        } else {
+            format!("{} {operator} {}", left.sql, right.sql)
+        })
     }
 
     pub(super) fn compare_rows(

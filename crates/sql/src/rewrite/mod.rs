@@ -91,6 +91,8 @@ struct Found {
     /// Texts that are sorted, and those that are compared with numbers.
     sorted: BTreeSet<Origin>,
     counted: BTreeSet<Origin>,
+    /// Advice for the last column that hid a field, which may explain an error about types.
+    reserved: Option<String>,
 }
 
 struct Rewriter<'a> {
@@ -217,7 +219,13 @@ impl<'a> Plan<'a> {
         if self.statement.form == Form::Describe {
             return Ok(rewriter.describe(&topics[0]));
         }
-        let mut query = rewriter.select(self.statement.select, Purpose::Result)?;
+        let mut query =
+            match (rewriter.select(self.statement.select, Purpose::Result), &rewriter.found.reserved) {
+                (Err(Error::Failed(reason)), Some(advice)) => {
+                    return refuse(format!("{reason}. Note that {advice}"));
+                }
+                (query, _) => query?,
+            };
         // Some of the names have turned out to mean something else.
         if rewriter.found.hidden != self.hidden {
             rewriter = start(rewriter.found.hidden);

@@ -280,7 +280,11 @@ impl<'a> Rewriter<'a> {
         let name = &column.name;
         for (source, _) in column.stored.iter().filter(|_| column.rank == Rank::Declared) {
             if let Some(field) = self.topics.and_then(|topics| topics[*source].spelling(name)) {
-                self.warn(Some(*source), &format!("{name} is a column of every topic. The value's field of that name is value->>'{field}'"));
+                let advice = format!(
+                    "{name} is a column of every topic. The value's field of that name is value->>'{field}'"
+                );
+                self.warn(Some(*source), &advice);
+                self.found.reserved = Some(advice);
             }
         }
     }
@@ -524,7 +528,8 @@ impl<'a> Rewriter<'a> {
 
     /// Notes a text that is sorted.
     pub(super) fn note_sorted(&mut self, term: &Term<'a>) {
-        self.question_order(term, term);
+        let value = term.scalar();
+        self.question_order(&value, &value);
         self.found.sorted.extend(term.origin.clone().filter(|_| term.kind == Type::Text));
     }
 }

@@ -128,7 +128,7 @@ impl<'a> Rewriter<'a> {
         let mut term = document.extract(&fields, &string(&format!("$.{}", serde_json::Value::from(name))));
         // Only paths have to work as they do on the JSON of Confluent's tools.
         term.traits.has_ticks &= term.kind == Type::Time(super::term::DURATION);
-        term.embedded = (term.kind == Type::Json).then_some(Json::All);
+        term.embedded = (term.kind == Type::Json && document.shapes().next().is_some()).then_some(Json::All);
         let is_float = term.kind == Type::Real && document.shapes().any(|shape| *shape == Shape::Float);
         if is_float { term.map("klamm_float(", ")") } else { term }
     }

@@ -147,6 +147,10 @@ async fn queries_from_before_fields_were_columns_keep_their_results() {
         select value->>'code' from t order by 1 => 200 404 timeout
         select cast(value->>'title' as numeric) / 100 from films => 19 3; warning: divided as integers
         select count(*) from t where date(value->>'us') > '2026-01-01' and offset + 0 < 2 => 0
+        select cast(7 as numeric) / 2, cast('7' as numeric) / 2 => 3|3
+        select cast(qty as numeric) / 2 from u => 3; warning: cast(… as decimal)
+        select cast(max(ms) as numeric) / 3600000 from t => 492322; warning: cast(… as decimal)
+        select n / 2 from (select cast(count(*) as numeric) n from t) => 1; warning: divided as integers
         select timestamp 'time' from u => 0",
     )
     .await;
@@ -182,6 +186,43 @@ async fn a_field_has_one_type_for_all_operations() {
 }
 
 #[tokio::test]
+async fn a_word_is_null_only_where_a_number_or_a_time_is_needed() {
+    check(
+        "select code from t where code not between 0 and 300 => 404; warning: 'timeout' is not a number
+        select code < 300, not code >= 300, code + 0 < 300 from t => 1|1|1 NULL|NULL|NULL 0|0|0; warning: 'timeout' is not a number
+        select id from t where not ended > date '2026-02-01' => 100; warning: is not a time
+        select count(code) from t => 3; warning: count includes
+        select count(code + 0) from t => 2; warning: 'timeout' is not a number
+        select code, count(*) from t where code != 200 group by 1 => 404|1 timeout|1",
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn strings_of_whole_numbers_are_text_in_all_operations() {
+    check(
+        "select title from films order by title => 1984 300; warning: ordered as text
+        select min(title), max(title) from films => 1984|300; warning: ordered as text
+        select max(value->'title') from films => \"300\"; warning: ordered as text
+        select title from films where title > '2000' => 300; warning: ordered as text
+        select count(*) from films where title > (select max(title) from films) => 0; warning: ordered as text
+        select max(title) from films where title > 5 => 300; warning: compared with a number, but sorted as text
+        select max(cast(title as integer)), max(zip) from films => 1984|8020",
+    )
+    .await;
+    assert!(rows(&run("describe films", topics()).await).iter().any(|row| row == "title|text|values"));
+}
+
+#[tokio::test]
+async fn an_error_spells_the_path_to_a_field_named_value() {
+    for sql in
+        ["select avg(value) from t", "select 1 from t where value > 1", "select cast(value as real) from t"]
+    {
+        assert_eq!(difference(sql, values(&[br#"{"value":5}"#]), "error: value->>'value'").await, None);
+    }
+}
+
+#[tokio::test]
 async fn sqlite_does_not_guess() {
     check(
         "select status + ' ' + last from t => error: join texts with ||
@@ -210,7 +251,8 @@ async fn sqlite_does_not_guess() {
         select 1 from t where ms between 2026-01-01 and 2026-12-31 => error: needs quotes
         select 1 from t where strftime('%Y-%m', day) >= due => error: '2026-01' is not a time
         select id from t where iif(day > '2026-02-01', status) = 'paid' collate nocase => 101
-        select cast(qty as numeric) / 2 from u => 3.5
+        select cast(qty as decimal) / 2 from u => 3.5
+        select cast(total as numeric) / 2 from t limit 1 => 12.5
         select json_array(items) from t where id = 101 => [[]]
         select now() => error: current_timestamp",
     )
@@ -291,9 +333,9 @@ async fn describe_lists_the_columns_with_their_types() {
 }
 
 #[tokio::test]
-async fn json_lines_embed_the_arrays_of_fields() {
+async fn json_lines_have_an_array_without_a_schema_as_a_string() {
     let table = run("select tags, note from t", values(&[br#"{"tags":["a"],"note":"[1]"}"#])).await;
-    assert_eq!(text(&table, Format::Jsonl).trim(), r#"{"tags":["a"],"note":"[1]"}"#);
+    assert_eq!(text(&table, Format::Jsonl).trim(), r#"{"tags":"[\"a\"]","note":"[1]"}"#);
 }
 
 #[test]

@@ -272,7 +272,7 @@ async fn what_has_no_meaning_is_refused() {
 async fn words_among_numbers_without_a_schema_are_skipped_with_a_warning() {
     for (sql, expected, warnings) in [
         ("select count(*) from t where value->>'code' between 400 and 499", "1", 1),
-        ("select count(*) from t where code not between 400 and 499", "2", 1),
+        ("select count(*) from t where code not between 400 and 499", "1", 1),
         ("select sum(code < 400), sum(code >= 400), sum(400 > code), sum(400 <= code) from t", "1|1|1|1", 1),
         ("select sum(300 between code and 500), sum(300 between 0 and code) from t", "1|1", 1),
         ("select 1 from t where code > 500", "", 1),

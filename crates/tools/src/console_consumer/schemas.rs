@@ -3,6 +3,7 @@
 use std::io::{self, Write as _};
 use std::sync::Arc;
 
+use crate::seed::warn;
 use crate::serde_properties::{take_class, take_flag, take_idle, take_others, take_strategy};
 use klamm_client::client_config::{Properties, value};
 use klamm_client::failure::Failure;
@@ -125,7 +126,7 @@ impl Schemas {
                 let decoded = match &mut self.reader {
                     Reader::Plain(deserializer) => {
                         match deserializer.read(topic, record, part, Notation::Plain).await {
-                            Ok(Deserialized::Registered { decoded, .. }) => Ok(decoded),
+                            Ok(Deserialized::Registered { decoded, writer, .. }) => Ok((decoded, writer)),
                             Ok(_) => return Ok(None),
                             Err(error) => Err(error),
                         }
@@ -133,15 +134,19 @@ impl Schemas {
                     Reader::Confluent(decoder) => {
                         let header = schema_header(record, part).filter(|_| !side.ignores_header);
                         decoder
-                            .decode(
+                            .decode_as(
                                 Source { topic, part, strategy: side.strategy, header: header.as_deref() },
                                 bytes,
+                                Notation::Confluent,
                             )
                             .await
                     }
                 };
-                let decoded =
+                let (decoded, writer) =
                     decoded.map_err(|error| error.map(|text| format!("{}: {text}", part_name(part))))?;
+                if let Some(problem) = writer.corrupt {
+                    warn(&format!("topic {topic}, offset {}, {}: {problem}", record.offset, part_name(part)));
+                }
                 (decoded.json.into_bytes(), decoded.id.to_string().into_bytes())
             }
         };
