@@ -340,7 +340,8 @@ fn the_offsets_of_a_held_topic_do_not_expire() {
         view.held_topics = Arc::new([held.to_owned()].into());
         let mut runtime = Simulation::start(GroupCore::new(world.settings.clone(), Arc::new(view)), 0);
         for who in 0..2 {
-            runtime.ask(|core, now_ms| core.commit_offsets(now_ms, world.commit_request(who, 0, false)));
+            let request = world.commit_request(who, 0, false);
+            runtime.ask(|core, now_ms| core.commit_offsets(now_ms, request)).expect("a commit");
         }
         let id: Arc<str> = GROUPS[0].into();
         let expired = runtime.core.expire_group_offsets(1_000_000, &id, &runtime.core.groups[&id]);
