@@ -12,6 +12,8 @@ const NAMES_MAX: usize = 5;
 const CRITICAL: &str = "critical";
 const WARNING: &str = "warning";
 const CATCH_UP: &str = "Bring back the replicas that are out of sync.";
+const AWAIT_LEADER: &str = "Their brokers are running. Wait until those are ready. If that does not help, check that they \
+                            have the listener that clients use, and read their logs and that of the active controller.";
 const ADD_REPLICAS: &str = "A topic needs more replicas than its `min.insync.replicas`: with three brokers, run \
                             `klamm rebalance --replication-factor 3`. That needs disk space, so check with `--dry-run` first.";
 const LOWER_MIN_ISR: &str = "Set `min.insync.replicas` below the number of the topic's replicas.";
@@ -35,6 +37,8 @@ macro_rules! kinds {
 kinds! {
     OfflinePartitions = "offline_partitions", CRITICAL;
     NodeDown = "node_down", WARNING;
+    VoterDown = "voter_down", WARNING;
+    MissingListener = "missing_listener", WARNING;
     UnderReplicated = "under_replicated", WARNING;
     UnderMinIsr = "under_min_isr", CRITICAL;
     SinglePointOfFailure = "single_point_of_failure", WARNING;
@@ -58,6 +62,7 @@ kinds! {
     StaleReplicas = "stale_replicas", WARNING;
     CertificateExpiring = "certificate_expiring", WARNING;
     CertificateExpired = "certificate_expired", CRITICAL;
+    AclsUnenforced = "acls_unenforced", WARNING;
     AclDryRun = "acl_dry_run", WARNING;
     TieredStorageFailure = "tiered_storage_failure", WARNING;
     TieredStorageUnset = "tiered_storage_unset", WARNING;
@@ -137,6 +142,7 @@ pub struct Replication<'a> {
     pub has_leader: bool,
     pub replicas: &'a [NodeId],
     pub isr: &'a [NodeId],
+    /// Replicas whose brokers are down.
     pub offline: &'a [NodeId],
     /// `min.insync.replicas` of its topic.
     pub min_isr: usize,
@@ -166,7 +172,7 @@ impl<'a> Partitions<'a> {
         let Replication { has_leader, replicas, isr, offline, min_isr } = state;
         if !has_leader {
             self.leaderless.add(format_args!("{topic}-{index}"));
-            self.owners.extend(if offline.is_empty() { replicas } else { offline });
+            self.owners.extend(offline);
             return;
         }
         if isr.len() < replicas.len() {
@@ -204,7 +210,11 @@ impl<'a> Partitions<'a> {
         if !leaderless.is_empty() {
             let (owners, election) = (ids(&self.owners), unclean_election(address));
             let cause = format!("Partitions have no leader: {leaderless}.");
-            let fix = format!("Start these brokers with their original data: {owners}. {election}.");
+            let fix = if owners.is_empty() {
+                AWAIT_LEADER.to_owned()
+            } else {
+                format!("Start these brokers with their original data: {owners}. {election}.")
+            };
             let title = format!("{} without a leader", leaderless.counted("partition"));
             found.push(Kind::OfflinePartitions.found(cause, &fix).titled(title));
         }

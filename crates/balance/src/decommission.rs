@@ -10,16 +10,17 @@ use tokio::time::sleep;
 
 use crate::command::Decommission;
 use crate::mover::{self, METADATA_DELAY, Mover};
-use crate::plan::voters::{Departure, Quorum, check_overlap, departure, rejoins};
+use crate::plan::voters::{Departure, check_overlap, departure, rejoins};
 use crate::plan::{Goal, Move, Plan, Snapshot, State, plan};
 use crate::rebalance::elect_preferred;
 use crate::report::{self, DRY_RUN, note, say};
-use crate::survey::{self, FETCHES_WITHIN_MS, Survey, about, is_too_new, retry_through_failover, survey};
+use crate::survey::{self, Survey, about, is_too_new, retry_through_failover, survey};
 use crate::throttle::Throttle;
 use crate::tiered;
 use klamm_base::error::{CONTROLLER_ID_NOT_REGISTERED, ErrorCode};
 use klamm_base::types::NodeId;
 use klamm_client::admin::configs::{Kind, alter};
+use klamm_client::admin::members::{FETCHES_WITHIN_MS, Members};
 use klamm_client::admin::nodes;
 use klamm_client::admin::nodes::remove_voter;
 use klamm_client::admin::nodes::{unregister_broker, unregister_controller};
@@ -81,7 +82,15 @@ pub async fn run(options: &Decommission) -> Result<(), Failure> {
             }
         }
         let members: BTreeSet<_> = found.snapshot.brokers.keys().chain(&quorum.voters).collect();
-        say(&format!("Node {node} is not in the cluster, whose nodes are {}.", join(members, ", ")));
+        let members = join(members, ", ");
+        say(&if moving.dry_run {
+            format!(
+                "Node {node} is not among the nodes that this listener shows: {members}.\nPlan: unregister node {node} if it is \
+                 a broker without this listener.\n{DRY_RUN}"
+            )
+        } else {
+            format!("Node {node} is not in the cluster, whose nodes are {members}.")
+        });
         return Ok(());
     }
     let (snapshot, plan) = job.check(&found).await?;
@@ -125,7 +134,7 @@ fn is_up(snapshot: &Snapshot, node: NodeId) -> bool {
 }
 
 /// The steps for a dry run.
-fn steps(snapshot: &Snapshot, quorum: &Quorum, departure: Departure, node: NodeId) -> Vec<String> {
+fn steps(snapshot: &Snapshot, quorum: &Members, departure: Departure, node: NodeId) -> Vec<String> {
     let has_replicas = snapshot.partitions.iter().any(|partition| partition.replicas.contains(&node));
     let steps = [
         (snapshot.is_open(node), format!("cordon node {node}")),
@@ -173,7 +182,7 @@ impl Job<'_> {
         !is_up(snapshot, self.node) && step.added().any(|id| id == self.node)
     }
 
-    async fn advise(&self, found: &Survey, quorum: &Quorum) -> Result<(), Failure> {
+    async fn advise(&self, found: &Survey, quorum: &Members) -> Result<(), Failure> {
         let brokers = found.snapshot.brokers.keys().filter(|id| **id != self.node).count();
         for (key, value) in report::future_factors(self.cluster, found).await? {
             if value > brokers {
@@ -265,7 +274,7 @@ impl Job<'_> {
         Ok(partitions.iter().any(|partition| partition.replicas.contains(&self.node)))
     }
 
-    async fn departure(&self) -> Result<(Quorum, Departure), Failure> {
+    async fn departure(&self) -> Result<(Members, Departure), Failure> {
         let (mut quorum, _) = survey::quorum(self.cluster).await?;
         if quorum.voters.contains(&self.node) && !quorum.voters.is_subset(&quorum.running) {
             sleep(SETTLE).await;

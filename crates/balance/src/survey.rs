@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::plan::voters::Quorum;
 use crate::plan::{Broker, Move, Partition, Snapshot, State, named};
 use crate::tiered::TIERED;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicPartition};
 use klamm_client::ClientError;
 use klamm_client::admin::configs::{DEFAULT_SOURCE, Kind, describe_many};
+use klamm_client::admin::members::{FETCHES_WITHIN_MS, Members};
 use klamm_client::admin::reassignments::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
 use klamm_client::admin::{nodes, reassignments};
 use klamm_client::cluster::Cluster;
@@ -22,8 +22,6 @@ const TOPICS_PER_REQUEST: usize = 1_000;
 const OWN_SOURCES: [i8; 2] = [1, 2];
 /// Source of a value that is set for all brokers.
 const CLUSTER_SOURCE: i8 = 3;
-/// A running node fetches the metadata log about twice a second.
-pub const FETCHES_WITHIN_MS: u32 = 3_000;
 
 #[derive(Clone, Debug)]
 pub struct Setting {
@@ -216,27 +214,11 @@ pub async fn broker_config(cluster: &Cluster, id: NodeId, keys: &[&str]) -> Resu
 }
 
 /// The metadata quorum, and the directory id of each voter.
-pub async fn quorum(cluster: &Cluster) -> Result<(Quorum, BTreeMap<NodeId, uuid::Uuid>), Failure> {
+pub async fn quorum(cluster: &Cluster) -> Result<(Members, BTreeMap<NodeId, uuid::Uuid>), Failure> {
     let (state, _) = retry_through_failover(cluster, || nodes::quorum(cluster)).await?;
-    let members = state.current_voters.iter().chain(&state.observers);
-    // The leader reports its own clock as its last fetch.
-    let now_ms = members.map(|member| member.last_fetch_timestamp).max().unwrap_or(0);
-    let [mut running, observers] = [&state.current_voters, &state.observers].map(|members| {
-        let fetching = members
-            .iter()
-            .filter(|member| member.last_fetch_timestamp >= now_ms - i64::from(FETCHES_WITHIN_MS));
-        fetching.map(|member| member.replica_id.0).collect::<BTreeSet<_>>()
-    });
-    running.insert(state.leader_id.0);
     let directories: BTreeMap<_, _> =
         state.current_voters.iter().map(|voter| (voter.replica_id.0, voter.replica_directory_id)).collect();
-    let quorum = Quorum {
-        voters: directories.keys().copied().collect(),
-        running,
-        observers,
-        is_static: directories.values().any(uuid::Uuid::is_nil),
-    };
-    Ok((quorum, directories))
+    Ok((Members::of(&state, FETCHES_WITHIN_MS.into()), directories))
 }
 
 /// Those of these nodes that are cordoned brokers without replicas, as one is whose decommission waits for its stop.

@@ -19,6 +19,7 @@ use klamm_server::node::cluster::discovery::{
     Questions, ask_once, check_node_secret, find, has_node_secret, warn_if_unreachable,
 };
 use klamm_server::node::cluster::own_address::{Others, is_loopback, lacks_host};
+use klamm_server::node::cluster::vote;
 use klamm_server::node::{BrokerHandles, StartError};
 
 /// File with a `HOST:PORT` line for each controller that the node found when it joined.
@@ -69,6 +70,9 @@ pub(super) async fn resolve(
             "its id is {}, not {expected}: correct the address or CLUSTER_ID",
             found.id
         )));
+    }
+    if !is_chosen && found.is_static_voter(config.node_id) {
+        return Err(vote::static_id_refusal(config.node_id));
     }
     let controllers: Vec<_> = found.controllers.iter().map(|(_, address)| address.clone()).collect();
     if config.controller_quorum_auto_join_enable {

@@ -312,9 +312,8 @@ impl Broker {
             Box::pin(grants::store(handles, grants)).await?;
         }
         let roles = handles.metadata.broker_config().roles();
-        if !roles.broker {
-            Box::pin(vote::claim(handles, &self.tasks)).await?;
-        } else if guesses_host {
+        let claim = Box::pin(vote::claim(handles, &self.tasks)).await?;
+        if roles.broker && guesses_host {
             own_address::confirmed(handles).await;
         }
         if roles.controller {
@@ -326,8 +325,10 @@ impl Broker {
         });
         self.progress.joins(self.lifecycle.clone());
         if let Some(lifecycle) = &self.lifecycle {
-            lifecycle::unfenced(handles, lifecycle).await?;
+            lifecycle::unfenced(handles, lifecycle, claim).await?;
             handles.metadata.remember_registration(lifecycle.broker_epoch()).await?;
+        } else {
+            claim.take_vote(&handles.metadata);
         }
         remote::warn_if_missing(handles);
         lifecycle::voting(handles).await;

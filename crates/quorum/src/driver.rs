@@ -169,6 +169,10 @@ impl Executor {
             Action::Reply(token, response) => self.reply(token, response).await,
             Action::Committed(offset) => {
                 self.disk.log.set_high_watermark(offset);
+                // After a crash, the check of the leader's lineage covers only what is stored as committed.
+                if self.shared.with_core(|core| core.is_only_voter()) == Some(false) {
+                    self.disk.log.checkpoint();
+                }
                 self.measure(|meters, now_ms| meters.committed(now_ms, offset));
                 self.shared.progress.send_modify(|progress| progress.committed = offset);
             }

@@ -440,6 +440,12 @@ impl Quorum {
         self.shared.with_core(|core| core.is_joining()).unwrap_or(false)
     }
 
+    /// True while this node stays out of elections, as its disk is new or has lost writes.
+    #[doc(hidden)]
+    pub fn is_catching_up(&self) -> bool {
+        self.shared.with_core(|core| core.is_catching_up()).unwrap_or(false)
+    }
+
     /// True if another directory has taken the place of this process among the voters.
     #[doc(hidden)]
     pub fn is_replaced(&self) -> bool {

@@ -1,6 +1,6 @@
 //! `klamm doctor`: connects as a client does, follows the address of each broker, and says what to change.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,11 +15,12 @@ use super::options::join;
 use super::{FAILED, Output};
 use klamm_activity::problems::{self, Finding, Partitions, Replication};
 use klamm_activity::{Query, Report};
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::NodeId;
 use klamm_client::admin::configs::{Kind, describe_request};
-use klamm_client::admin::nodes::{activity_request, quorum_request, reported};
+use klamm_client::admin::members::{FETCHES_WITHIN_MS, Members};
+use klamm_client::admin::nodes::{activity_request, described_quorum, quorum_request, reported};
 use klamm_client::client_config::{ClientConfig, merged};
 use klamm_client::failure::Failure;
 use klamm_client::security::PeerSecurity;
@@ -71,14 +72,16 @@ impl Run for Doctor {
                 )
                 .into());
             }
-            for problem in
-                examine(&Address { host: host.into(), port }, &options, &mut reports, output).await?
-            {
+            for problem in examine(&Address { host: host.into(), port }, &options, &mut reports).await {
                 if !problems.contains(&problem) {
                     problems.push(problem);
                 }
             }
         }
+        for summary in reports.summaries() {
+            writeln!(output, "{summary}")?;
+        }
+        problems.extend(reports.several_clusters());
         for problem in problems.iter().chain(&reports.problems) {
             writeln!(output, "{problem}")?;
         }
@@ -111,7 +114,10 @@ struct Reports {
     /// one bootstrap address to the next.
     nodes: BTreeSet<(String, NodeId)>,
     kinds: Vec<(String, problems::Kind)>,
-    summaries: BTreeSet<String>,
+    /// The first bootstrap address of each cluster id.
+    clusters: BTreeMap<String, String>,
+    /// Clusters in which clients notice no problem, each with its brokers.
+    reached: BTreeSet<String>,
     are_denied: bool,
     are_missing: bool,
     is_strict: bool,
@@ -120,6 +126,24 @@ struct Reports {
 impl Reports {
     fn are_flawed(&self) -> bool {
         !self.problems.is_empty() || self.is_strict && (self.are_denied || self.are_missing)
+    }
+
+    fn summaries(&self) -> Vec<String> {
+        let start =
+            if self.are_flawed() || self.clusters.len() > 1 { "Clients" } else { "All is well: clients" };
+        self.reached
+            .iter()
+            .map(|cluster| format!("{start} reach every broker of cluster {cluster}."))
+            .collect()
+    }
+
+    fn several_clusters(&self) -> Option<Problem> {
+        let clusters = self.clusters.iter().map(|(id, address)| format!("{id} at {address}"));
+        (self.clusters.len() > 1).then(|| Problem {
+            fault: format!("The addresses belong to different clusters, and a client may use any of them: {}", join(clusters, ", ")),
+            fix: "Correct the addresses. If a node has founded a cluster by accident, copy the records that it has accepted, \
+                  then restart it on its original volume, or with --join and an empty data directory".to_owned(),
+        })
     }
 
     fn add(&mut self, node: NodeId, report: Result<Option<Report>, String>) {
@@ -167,22 +191,18 @@ impl fmt::Display for Problem {
     }
 }
 
-/// Looks for the problems that a client notices, and prints a line if there are none. Collects the brokers' reports.
-async fn examine(
-    address: &Address,
-    options: &PeerOptions,
-    reports: &mut Reports,
-    output: Output<'_>,
-) -> Result<Vec<Problem>, Failure> {
+/// Looks for the problems that a client notices, and collects the brokers' reports.
+async fn examine(address: &Address, options: &PeerOptions, reports: &mut Reports) -> Vec<Problem> {
     let first = match Visit::to(address, options, None).await {
         Ok(first) => first,
         Err(obstacle) => {
             let fault = format!("Clients cannot use {address}: {obstacle}");
-            return Ok(vec![Problem { fault, fix: obstacle.fix(&options.security) }]);
+            return vec![Problem { fault, fix: obstacle.fix(&options.security) }];
         }
     };
     let brokers = &first.metadata.brokers;
     let cluster = first.metadata.cluster_id.as_deref().unwrap_or_default();
+    reports.clusters.entry(cluster.to_owned()).or_insert_with(|| address.to_string());
     let follow = brokers.iter().map(|broker| first.follow(broker, address, options));
     let (mut problems, mut asked) = (Vec::new(), Vec::new());
     for (broker, visit) in brokers.iter().zip(join_all(follow).await) {
@@ -195,7 +215,8 @@ async fn examine(
     for (node, report) in join_all(asked).await {
         reports.add(node, report);
     }
-    if first.lacks_controller().await {
+    let members = first.members().await;
+    if members.is_none() {
         problems.insert(
             0,
             Problem {
@@ -209,7 +230,13 @@ async fn examine(
             fix: "Wait until one has started, or look at its log".to_owned(),
         });
     }
-    let of_partitions = partition_problems(&address.to_string(), &first.metadata.topics);
+    let (topics, mut members) = (&first.metadata.topics, members.unwrap_or_default());
+    if has_running_offline_replica(topics, &members) {
+        // A broker that has just stopped still counts as running.
+        options.clock.sleep_for(FETCHES_WITHIN_MS.into()).await;
+        members = first.members().await.unwrap_or_default();
+    }
+    let of_partitions = partition_problems(&address.to_string(), topics, &members);
     for found in &of_partitions {
         let kind = (cluster.to_owned(), found.kind);
         if !reports.kinds.contains(&kind) {
@@ -219,13 +246,9 @@ async fn examine(
     }
     if problems.is_empty() && of_partitions.is_empty() {
         let ids = join(brokers.iter().map(|broker| broker.node_id.0).collect::<BTreeSet<_>>(), ", ");
-        let start = if reports.are_flawed() { "Clients" } else { "All is well: clients" };
-        let summary = format!("{start} reach every broker of cluster {cluster} ({ids}).");
-        if reports.summaries.insert(summary.clone()) {
-            writeln!(output, "{summary}")?;
-        }
+        reports.reached.insert(format!("{cluster} ({ids})"));
     }
-    Ok(problems)
+    problems
 }
 
 /// Broker that answers at an address, and what it tells clients.
@@ -307,16 +330,15 @@ impl Visit {
         }
     }
 
-    /// The metadata of a cluster without one names any broker as the controller.
-    async fn lacks_controller(&self) -> bool {
+    /// `None` without an active controller, which Metadata does not show. Empty if the broker does not tell.
+    async fn members(&self) -> Option<Members> {
         match ask(&self.peer, quorum_request()).await {
-            Ok(response) => {
-                let code = ErrorCode::try_from_code(response.error_code);
-                let is_denied = code == Some(ErrorCode::ClusterAuthorizationFailed);
-                let mut logs = response.topics.iter().flat_map(|topic| &topic.partitions);
-                !is_denied && !logs.any(|log| log.error_code == 0 && log.leader_id.0 >= 0)
+            Ok(response) if response.error_code != ErrorCode::ClusterAuthorizationFailed.code() => {
+                let (quorum, _) = described_quorum(response).ok()?;
+                (quorum.leader_id.0 >= 0).then(|| Members::of(&quorum, FETCHES_WITHIN_MS.into()))
             }
-            Err(error) => matches!(error, ClientError::TimedOut(_) | ClientError::Disconnected { .. }),
+            Err(ClientError::TimedOut(_) | ClientError::Disconnected { .. }) => None,
+            Ok(_) | Err(_) => Some(Members::default()),
         }
     }
 }
@@ -415,14 +437,22 @@ async fn mechanisms(address: &Address, options: &PeerOptions) -> Option<String> 
     Some(join(names, ", ")).filter(|names| !names.is_empty())
 }
 
-fn partition_problems(address: &str, topics: &[MetadataResponseTopic]) -> Vec<Finding> {
+/// Metadata also lists a replica as offline if its broker is starting, or lacks the client's listener.
+fn has_running_offline_replica(topics: &[MetadataResponseTopic], members: &Members) -> bool {
+    let mut leaderless = topics.iter().flat_map(|topic| &topic.partitions).filter(|one| one.leader_id.0 < 0);
+    leaderless.any(|one| one.offline_replicas.iter().any(|id| members.hears_from(id.0)))
+}
+
+fn partition_problems(address: &str, topics: &[MetadataResponseTopic], members: &Members) -> Vec<Finding> {
     let ids = |ids: &Vec<BrokerId>| ids.iter().map(|id| id.0).collect::<Vec<_>>();
     let mut partitions = Partitions::default();
     for topic in topics {
         let name = topic.name.as_ref().map_or("", |name| name.as_str());
         for one in &topic.partitions {
             let [replicas, isr, offline] =
-                &[&one.replica_nodes, &one.isr_nodes, &one.offline_replicas].map(ids);
+                &mut [&one.replica_nodes, &one.isr_nodes, &one.offline_replicas].map(ids);
+            let has_hidden_leader = one.error_code == ErrorCode::ListenerNotFound.code();
+            offline.retain(|id| !has_hidden_leader && !members.hears_from(*id));
             // Metadata lacks the minimum, so the nodes report what depends on it.
             let state = Replication { has_leader: one.leader_id.0 >= 0, replicas, isr, offline, min_isr: 0 };
             partitions.add(name, one.partition_index, state);
@@ -464,11 +494,25 @@ mod tests {
                 .with_name(Some(TopicName("t".into())))
                 .with_partitions(partitions)
         };
-        assert_eq!(partition_problems("b:9092", &[topic(vec![partition(0, 1, &[2, 1, 3])])]), []);
+        assert_eq!(
+            partition_problems("b:9092", &[topic(vec![partition(0, 1, &[2, 1, 3])])], &Members::default()),
+            []
+        );
+        let running = Members { observers: [2].into(), ..Members::default() };
+        for (leaderless, members) in [
+            (partition(0, -1, &[2]), running),
+            (partition(0, -1, &[2]).with_offline_replicas(Vec::new()), Members::default()),
+            (partition(0, -1, &[2]).with_error_code(ErrorCode::ListenerNotFound.code()), Members::default()),
+        ] {
+            let fix =
+                partition_problems("b:9092", &[topic(vec![leaderless])], &members).remove(0).problem.fix;
+            assert!(!fix.contains("unclean") && !fix.contains("Start"), "{fix}");
+        }
         let lagging = (1..=7).map(|index| partition(index, 1, &[1, 3]));
         let problems = partition_problems(
             "b:9092",
             &[topic([partition(0, -1, &[2])].into_iter().chain(lagging).collect())],
+            &Members::default(),
         );
         let shown: Vec<_> =
             problems.iter().map(|found| Problem::with_prefix("", &found.problem).to_string()).collect();

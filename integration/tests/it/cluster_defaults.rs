@@ -60,6 +60,7 @@ fn empty_static_voters_join_only_a_running_quorum_and_report_when_they_are_in_sy
     start_empty(cluster, 3);
     cluster.until("the empty node to be ready", |_| (status("")? == 200).then_some(()));
     assert_eq!([status("?include=in-sync"), status("?include=insync")], [Some(503), Some(400)]);
+    assert_eq!(["?in-sync", "?includes=in-sync", "?verbose"].map(status), [400, 400, 200].map(Some));
     cluster.terminate(3);
     cluster.node_mut(3).options.clear();
     cluster.launch(3);

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use integration::cluster::{Cluster, Kind, Layout};
+use integration::cluster::{Cluster, Kind, Layout, Voters};
 use integration::{Klamm, binary};
 
 const NAMES: &str = "CLIENTS:PLAINTEXT,CONTROLLER:PLAINTEXT";
@@ -40,7 +40,7 @@ fn a_registered_broker_without_that_listener_is_reported_and_can_be_decommission
     cluster.until("the warning", |cluster| cluster.node(2).log_text().find(problem));
     assert!(run("doctor").contains(problem));
     odd.terminate();
-    cluster.until("the quorum to miss it", |_| run("decommission 4 --dry-run").find("Node 4 is not"));
+    cluster.until("the quorum to miss it", |_| run("decommission 4 --dry-run").find("unregister node 4 if"));
     assert_eq!(run("decommission 4"), "Node 4 is unregistered. It had no replicas.\n");
     assert!(run("decommission 4").contains("not in the cluster"));
 }
@@ -63,4 +63,56 @@ fn a_node_that_joined_a_static_quorum_restarts() {
     node.terminate();
     cluster.terminate(2);
     node.restart();
+}
+
+#[test]
+fn a_new_node_does_not_get_the_id_of_a_running_or_static_voter() {
+    for (voters, why) in
+        [(Voters::Initial, "a running controller"), (Voters::Fixed, "a voter of a static quorum")]
+    {
+        let mut cluster =
+            Cluster::start(
+                Layout { roles: vec!["controller"; 3], ..Layout::three(Kind::Klamm, voters) }
+                    .with_extra_nodes(1, Kind::Klamm, "broker"),
+            );
+        let standby = cluster.controller() % 3 + 1;
+        let (id, data) = (format!("--override=node.id={standby}"), tempfile::tempdir().expect("a directory"));
+        let is_refused = |address: &str, roles: &str| {
+            let roles = format!("--override=process.roles={roles}");
+            let options =
+                ["--join", address, &id, &roles, "--override=initial.broker.registration.timeout.ms=1000"];
+            let refused = Klamm::spawn_in(data.path(), &options).expect_err("the id is taken");
+            assert!(refused.stderr.contains(&format!("node.id {standby} belongs to {why}")), "{refused:?}");
+        };
+        let controller = cluster.node(standby).controller_address();
+        is_refused(&cluster.node(4).address(), "broker,controller");
+        is_refused(&controller, "broker");
+        assert_eq!(fs::read_dir(data.path()).expect("the directory").count(), 0);
+
+        let (file, cluster_id) =
+            (cluster.scratch().join("new.properties"), cluster.routes().cluster_id().expect("an id"));
+        let keys = format!(
+            "process.roles=broker\nnode.id={standby}\ncontroller.quorum.bootstrap.servers={controller}\nlog.dirs={}\n",
+            data.path().display()
+        );
+        fs::write(&file, keys).expect("the directory is ours");
+        let formatted = Command::new(binary())
+            .args(["format", "--cluster-id", &cluster_id, "--config"])
+            .arg(file)
+            .output();
+        assert!(formatted.as_ref().is_ok_and(|done| done.status.success()), "{formatted:?}");
+        is_refused(&controller, "broker,controller");
+    }
+}
+
+#[test]
+fn a_registered_broker_with_the_id_of_a_static_voter_starts_and_reports_that_it_cannot_vote() {
+    let mut cluster = Cluster::start(Layout::three(Kind::Klamm, Voters::Fixed));
+    cluster.terminate(3);
+    let node =
+        Klamm::spawn_in(&cluster.node(3).data(), &["--join", &cluster.node(1).address()]).expect("it starts");
+    cluster.until("the problem", |_| {
+        let done = Command::new(binary()).args(["doctor", node.bootstrap()]).output().ok()?;
+        String::from_utf8_lossy(&done.stdout).find("on node 3: The node has the id of a static voter")
+    });
 }

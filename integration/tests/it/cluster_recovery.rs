@@ -491,6 +491,26 @@ fn a_broker_refuses_a_controller_with_the_same_cluster_id_on_an_empty_disk() {
 }
 
 #[test]
+fn a_killed_broker_still_refuses_a_controller_that_lacks_only_the_last_batch() {
+    let layout = Layout { roles: vec!["controller"], ..Layout::one(Kind::Klamm) };
+    let cluster = &mut Cluster::start(layout.with_extra_nodes(1, Kind::Klamm, "broker"));
+    cluster.freeze(1);
+    snapshot(cluster, 1);
+    cluster.thaw(1);
+    cluster.routes().create_topic("last", 1, 1, &[]);
+    remount(cluster, 1);
+    cluster.launch(1);
+    let url = format!("{}/readyz", cluster.node(2).admin_url());
+    let refusal = |_: &mut Cluster| {
+        integration::http::call("GET", &url, None).ok()?.body.find("lacks this node's committed metadata")
+    };
+    cluster.until("the refusal", refusal);
+    cluster.kill9(2);
+    cluster.launch(2);
+    cluster.until("the refusal after the restart", refusal);
+}
+
+#[test]
 fn a_voter_that_founds_a_second_cluster_refuses_clients_until_it_rejoins() {
     let cluster = &mut filled(
         Layout { voters: Voters::Initial, ..layout() }.with("controller.quorum.auto.join.enable", "true"),

@@ -111,6 +111,43 @@ fn a_node_whose_former_disk_has_its_vote_reports_that() {
     cluster.replace_disk(3);
     cluster.launch(3);
     await_problem(&mut cluster, 3, "not_voter", 1);
+    let url = format!("{}/readyz", cluster.node(3).admin_url());
+    let ready = |query: &str| http::call("GET", &format!("{url}{query}"), None).expect("a response");
+    cluster.until("it to be ready", |_| (ready("").status == 200).then_some(()));
+    has(&ready("?include=in-sync").body, &["not ready: this controller does not vote"]);
+}
+
+#[test]
+fn a_dead_dedicated_controller_is_reported_until_it_returns() {
+    let layout = Layout { roles: vec!["controller"; 3], ..Layout::three(Kind::Klamm, Voters::Fixed).quick() };
+    let mut cluster = Cluster::start(layout.with_extra_nodes(1, Kind::Klamm, "broker"));
+    let standby = cluster.controller() % 3 + 1;
+    cluster.kill9(standby);
+    await_problem(&mut cluster, 4, "voter_down", 1);
+    has(
+        &doctor(&[&cluster.node(4).address(), "--strict"], 1),
+        &[&format!("Controller {standby} has stopped")],
+    );
+    cluster.launch(standby);
+    await_problem(&mut cluster, 4, "voter_down", 0);
+}
+
+#[test]
+fn stored_acls_without_an_authorizer_are_reported() {
+    let data = TempDir::new().expect("a temporary directory");
+    let mut secured = Klamm::spawn_in(data.path(), &["--user", "alice:secret", "--allow", "alice: all"])
+        .expect("it starts");
+    secured.terminate();
+    let open = Klamm::spawn_in(data.path(), &[]).expect("it starts");
+    has(&doctor(&[open.bootstrap(), "--strict"], 1), &["on node 1: The node has no authorizer"]);
+}
+
+#[test]
+fn addresses_of_two_clusters_are_a_problem() {
+    let (one, other) = (Klamm::spawn(&[]), Klamm::spawn(&[]));
+    let shown = doctor(&[&format!("{},{}", one.bootstrap(), other.bootstrap())], 1);
+    has(&shown, &["different clusters", one.bootstrap(), other.bootstrap()]);
+    assert!(!shown.contains("All is well"), "{shown}");
 }
 
 #[test]

@@ -3,24 +3,8 @@
 use std::collections::BTreeSet;
 
 use klamm_base::types::NodeId;
+use klamm_client::admin::members::Members;
 use klamm_command::join;
-
-#[derive(Clone, Debug)]
-pub struct Quorum {
-    pub voters: BTreeSet<NodeId>,
-    /// The leader, and the voters that fetch from it.
-    pub running: BTreeSet<NodeId>,
-    /// The observers that fetch from it. A node with a new disk is one, while its old voter counts as stopped.
-    pub observers: BTreeSet<NodeId>,
-    /// True if `controller.quorum.voters` fixes the voters.
-    pub is_static: bool,
-}
-
-impl Quorum {
-    pub fn hears_from(&self, node: NodeId) -> bool {
-        self.running.contains(&node) || self.observers.contains(&node)
-    }
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Departure {
@@ -41,7 +25,7 @@ fn majority(voters: usize) -> usize {
 ///
 /// # Errors
 /// The voter cannot leave. The text has the cause and the fix.
-pub fn departure(quorum: &Quorum, node: NodeId, auto_joins: Option<bool>) -> Result<Departure, String> {
+pub fn departure(quorum: &Members, node: NodeId, auto_joins: Option<bool>) -> Result<Departure, String> {
     if !quorum.voters.contains(&node) {
         return Ok(Departure::NoVoter);
     }
@@ -82,7 +66,7 @@ pub fn departure(quorum: &Quorum, node: NodeId, auto_joins: Option<bool>) -> Res
 /// # Errors
 /// The remaining voters would have no majority. The text has the cause and the fix.
 pub fn check_overlap(
-    quorum: &Quorum,
+    quorum: &Members,
     node: NodeId,
     departure: Departure,
     leaving: &BTreeSet<NodeId>,
@@ -115,9 +99,9 @@ pub fn rejoins(node: NodeId) -> String {
 mod tests {
     use super::*;
 
-    fn quorum(voters: &[NodeId], running: &[NodeId]) -> Quorum {
+    fn quorum(voters: &[NodeId], running: &[NodeId]) -> Members {
         let set = |ids: &[NodeId]| ids.iter().copied().collect();
-        Quorum { voters: set(voters), running: set(running), observers: set(&[]), is_static: false }
+        Members { voters: set(voters), running: set(running), observers: set(&[]), is_static: false }
     }
 
     #[test]
@@ -152,10 +136,10 @@ mod tests {
     #[test]
     fn the_majority_and_static_voters_stay() {
         let refuses =
-            |quorum: &Quorum, text| departure(quorum, 1, Some(false)).is_err_and(|why| why.contains(text));
+            |quorum: &Members, text| departure(quorum, 1, Some(false)).is_err_and(|why| why.contains(text));
         assert!(refuses(&quorum(&[1], &[1]), "the only voter"));
         assert!(refuses(&quorum(&[1, 2, 3], &[1, 2]), "not running: 3."));
         assert!(refuses(&quorum(&[1, 2, 3, 4, 5], &[1, 2, 3]), "not running: 4, 5."));
-        assert!(refuses(&Quorum { is_static: true, ..quorum(&[1, 2, 3], &[1, 2, 3]) }, "static quorum"));
+        assert!(refuses(&Members { is_static: true, ..quorum(&[1, 2, 3], &[1, 2, 3]) }, "static quorum"));
     }
 }

@@ -28,7 +28,7 @@ use klamm_server::exporter::scrape::scrape;
 use klamm_server::net::sockets::Sockets;
 use klamm_server::net::tls::ListenerTls;
 use klamm_server::node::BrokerHandles;
-use klamm_server::node::readiness::{Progress, why_not_in_sync};
+use klamm_server::node::readiness::{Progress, why_not_in_sync, why_not_voting};
 use klamm_storage::Health;
 use server::Limits;
 
@@ -121,7 +121,8 @@ async fn ready(State(admin): State<Arc<Admin>>, RawQuery(query): RawQuery) -> Re
     const IN_SYNC: &str = "include=in-sync";
     let (broker, pairs) =
         (&admin.broker, query.iter().flat_map(|query| query.split('&')).collect::<Vec<_>>());
-    if pairs.iter().any(|pair| pair.starts_with("include=") && *pair != IN_SYNC) {
+    if pairs.iter().any(|pair| (pair.starts_with("include=") || pair.contains("in-sync")) && *pair != IN_SYNC)
+    {
         return (StatusCode::BAD_REQUEST, format!("unknown check: expected {IN_SYNC}\n")).into_response();
     }
     let may_be_full = pairs.contains(&"exclude=disk-space");
@@ -129,8 +130,10 @@ async fn ready(State(admin): State<Arc<Admin>>, RawQuery(query): RawQuery) -> Re
     let why_behind = || {
         let is_excused = may_be_full && !broker.logs.store().health().borrow().accepts_records();
         let min_isr = broker.metadata.broker_config().min_insync_replicas;
-        (pairs.contains(&IN_SYNC) && !is_excused)
-            .then(|| why_not_in_sync(&broker.metadata.image(), broker.node_id, min_isr))?
+        (pairs.contains(&IN_SYNC) && !is_excused).then(|| {
+            why_not_in_sync(&broker.metadata.image(), broker.node_id, min_isr)
+                .or_else(|| why_not_voting(broker))
+        })?
     };
     match admin.progress.why_not_ready_for(broker, suffices).or_else(why_behind) {
         None => "ready\n".into_response(),

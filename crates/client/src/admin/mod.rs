@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod configs;
+pub mod members;
 pub mod nodes;
 pub mod reassignments;
 pub mod topics;

@@ -36,6 +36,7 @@ pub struct Activity {
     pub(super) progress: OnceLock<Weak<Progress>>,
     /// Set while other brokers are [unreachable](super::cluster::reachability).
     pub(super) unreachable: Mutex<Option<Finding>>,
+    pub(super) voters: Mutex<super::cluster::voter_watch::Watched>,
     connections: Mutex<HashMap<u64, Arc<dyn OpenClient>>>,
     opened: AtomicU64,
     /// Records in, bytes in and bytes out. Unlike the topic metrics they leave out what the console itself reads.
@@ -62,6 +63,7 @@ impl Activity {
             lags: GroupLags::default(),
             progress: OnceLock::new(),
             unreachable: Mutex::default(),
+            voters: Mutex::default(),
             connections: Mutex::default(),
             opened: AtomicU64::new(0),
             throughput: Default::default(),

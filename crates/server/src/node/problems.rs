@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use super::cluster::vote;
+use super::cluster::{listener_names, vote};
 use super::{BrokerHandles, lag};
 use klamm_activity::Problem;
 use klamm_activity::problems::{Finding, Kind, Names, Partitions, Replication};
@@ -27,7 +27,7 @@ const LATE_TRANSACTION_MS: i64 = 300_000;
 /// Tells whether the user may describe a topic or a group. Problems leave out the others.
 pub type Sees<'a> = &'a dyn Fn(ResourceType, &str) -> bool;
 
-/// Problems that follow from the metadata, and are the same on every node.
+/// Problems that follow from the metadata and the quorum, and are the same on every node.
 pub fn of_cluster(broker: &BrokerHandles, sees: Sees<'_>) -> Vec<Finding> {
     let (config, image) = (broker.metadata.broker_config(), broker.metadata.image());
     let is_up = |id| image.brokers.get(&id).is_some_and(|one| !one.fenced);
@@ -54,6 +54,11 @@ pub fn of_cluster(broker: &BrokerHandles, sees: Sees<'_>) -> Vec<Finding> {
         let fix =
             format!("Start it, or read its log. If it is gone for good, run `klamm decommission {id}`.");
         problems.push(Kind::NodeDown.found(cause, &fix).titled(format!("Node {id} is down")));
+    }
+    if sees(ResourceType::Cluster, CLUSTER) {
+        problems.extend(broker.activity.voters.lock().findings(|id| image.brokers.contains_key(&id)));
+        let running = image.brokers.values().filter(|one| !one.fenced);
+        problems.extend(running.filter_map(|one| listener_names::missing(&image, one.id, &one.endpoints)));
     }
     problems.extend(partitions.failures(&address(image.brokers.values().find(|one| !one.fenced))));
     problems.extend(held_topics(broker, sees));
@@ -256,19 +261,7 @@ fn of_membership(broker: &BrokerHandles, problems: &mut Vec<Finding>) {
             "Unless it is starting or stopping, check that a majority of the controllers runs, and that it can reach them.",
         ));
     }
-    if broker.metadata.quorum().is_joining() {
-        let cause = "The node is not a voter yet, so the quorum survives fewer failures.".to_owned();
-        problems.push(
-            Kind::NotVoter
-                .found(cause, "If that lasts, check that the other nodes reach its advertised address."),
-        );
-    } else if vote::other_voter(&broker.metadata).is_some() {
-        let cause =
-            "Another data directory has this node's vote, so the quorum survives fewer failures.".to_owned();
-        problems.push(
-            Kind::NotVoter.found(cause, "Restart this node with --join and the address of another one."),
-        );
-    }
+    problems.extend(vote::missing(broker));
     problems.extend(broker.activity.unreachable.lock().clone());
     let failed = broker.replicas.followers().failed;
     if failed > 0 {
@@ -328,6 +321,7 @@ fn of_security(broker: &BrokerHandles, problems: &mut Vec<Finding>) {
             }
         });
     }
+    problems.extend(unenforced_acls(broker));
     if broker.access.as_ref().is_some_and(|access| access.is_dry_run()) {
         problems.push(Kind::AclDryRun.found(
             "ACLs are not enforced: the authorizer is in a dry run.".to_owned(),
@@ -335,6 +329,16 @@ fn of_security(broker: &BrokerHandles, problems: &mut Vec<Finding>) {
              includes unwanted clients, and lacks those that have been idle, which would be denied.",
         ));
     }
+}
+
+pub(super) fn unenforced_acls(broker: &BrokerHandles) -> Option<Finding> {
+    (broker.access.is_none() && broker.metadata.image().security.acls_with_ids().next().is_some()).then(|| {
+        Kind::AclsUnenforced.found(
+            "The node has no authorizer, so the cluster's ACLs have no effect on its clients.".to_owned(),
+            "Restart it with the cluster's `--allow` options, or its `authorizer.class.name`. If you no longer want the ACLs, \
+             delete them before you remove the authorizer.",
+        )
+    })
 }
 
 /// Counts the partitions that need tiered storage.

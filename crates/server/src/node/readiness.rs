@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
+use super::cluster::vote;
 use super::{BrokerHandles, problems};
 use klamm_base::types::NodeId;
 use klamm_metadata::image::{BrokerImage, Image, NO_LEADER, PartitionImage};
@@ -93,6 +94,12 @@ pub fn why_not_in_sync(image: &Image, node: NodeId, default_min_isr: i32) -> Opt
     });
     let count = behind.count();
     (count > 0).then(|| format!("{count} replica(s) of this node are not in sync"))
+}
+
+/// Reason why a rolling restart has to wait for this controller: the quorum cannot count on its vote.
+pub fn why_not_voting(broker: &BrokerHandles) -> Option<String> {
+    let found = vote::missing(broker).filter(|_| broker.metadata.broker_config().roles().controller)?;
+    Some(format!("this controller does not vote. {} {}", found.problem.cause, found.problem.fix))
 }
 
 /// A partition relies on a replica that is still being added only if it has too few others, as after a restore.

@@ -9,11 +9,13 @@ use kafka_protocol::messages::{DescribeAclsRequest, DescribeClusterRequest, Init
 use kafka_protocol::protocol::StrBytes;
 
 use super::listener_names::ListenerNames;
+use super::vote;
 use crate::node::StartError;
 use crate::node::security::outbound;
 use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::NodeId;
+use klamm_client::admin::members::{FETCHES_WITHIN_MS, Members};
 use klamm_client::admin::nodes::quorum_request;
 use klamm_client::security::PeerSecurity;
 use klamm_client::{Address, ClientError, Peer, PeerOptions};
@@ -51,6 +53,9 @@ pub struct Cluster {
     pub id: String,
     pub controllers: Vec<(NodeId, (String, u16))>,
     node_ids: BTreeSet<i32>,
+    leader: NodeId,
+    /// `None` from a standby controller.
+    members: Option<Members>,
     /// `None` if this node has an id.
     ticket: Option<Ticket>,
 }
@@ -98,6 +103,10 @@ pub struct Questions {
 }
 
 impl Cluster {
+    pub fn is_static_voter(&self, id: NodeId) -> bool {
+        self.members.as_ref().is_some_and(|members| members.is_static_voter(id))
+    }
+
     /// Returns a free node id, if a ticket was asked for.
     pub fn free_id(&self) -> Option<i32> {
         let remainder = |number: i64| number.rem_euclid(CONCURRENT_JOINS);
@@ -302,15 +311,33 @@ async fn ask_server(
     if questions.ticket {
         found.ticket = Some(ticket(&peer).await?);
         found.node_ids.extend(brokers(&peer, true).await?);
-    } else if brokers(&peer, false).await?.contains(&node_id) {
-        // No refusal: the node that this one replaces may be about to be fenced.
-        return Err(format!(
-            "node.id {node_id} belongs to a running broker: choose another, or stop that one. If it has stopped, the quorum needs a majority to notice"
-        )
-        .into());
+    } else {
+        if found.members.is_none()
+            && let Some((_, (host, port))) = found.controllers.iter().find(|(id, _)| *id == found.leader)
+        {
+            let address = Address { host: host.as_str().into(), port: *port };
+            let leader = Peer::new(address, peer_options(clock).with_security(security));
+            // Without an answer, `vote::claim` still checks the id.
+            found.members = ask(&leader).await.ok().and_then(|found| found.members);
+        }
+        // Waiting does not free the id of a static voter, which the caller refuses.
+        if !found.is_static_voter(node_id) {
+            check_stopped(&peer, &found, node_id).await?;
+        }
     }
     let listeners = ListenerNames::ask(&peer, found.node_ids.iter(), RESPONSE_TIMEOUT_MS).await?;
     Ok((found, listeners))
+}
+
+/// Fails while a node with this id runs. That is no refusal, as the node that this one replaces may just have died.
+async fn check_stopped(peer: &Peer, found: &Cluster, node_id: NodeId) -> Result<(), Problem> {
+    if brokers(peer, false).await?.contains(&node_id) {
+        return Err(vote::id_in_use(node_id, "broker").into());
+    }
+    if found.members.as_ref().is_some_and(|members| members.running.contains(&node_id)) {
+        return Err(vote::id_in_use(node_id, "controller").into());
+    }
+    Ok(())
 }
 
 /// Ids of the brokers. A new node with the id of a fenced one would take over its partitions. A
@@ -370,7 +397,8 @@ async fn ask(peer: &Peer) -> Result<Cluster, Problem> {
             .brokers
             .iter()
             .filter_map(|node| Some((node.broker_id.0, (node.host.to_string(), node.port.try_into().ok()?))));
-        return Ok(Cluster { id, controllers: controllers.collect(), node_ids, ticket: None });
+        let (controllers, leader) = (controllers.collect(), cluster.controller_id.0);
+        return Ok(Cluster { id, controllers, node_ids, leader, members: None, ticket: None });
     }
     let described = described.ok_or_else(|| format!("{} knows no active controller", peer.address()))?;
     let replicas = described.current_voters.iter().chain(&described.observers);
@@ -381,7 +409,8 @@ async fn ask(peer: &Peer) -> Result<Cluster, Problem> {
     if controllers.is_empty() {
         return Err(format!("{} reported no controllers", peer.address()).into());
     }
-    Ok(Cluster { id, controllers, node_ids, ticket: None })
+    let members = Some(Members::of(described, FETCHES_WITHIN_MS.into()));
+    Ok(Cluster { id, controllers, node_ids, leader: described.leader_id.0, members, ticket: None })
 }
 
 /// Allocates a producer id as the ticket: no two nodes get the same one.
@@ -408,6 +437,8 @@ mod tests {
             id: String::new(),
             controllers: Vec::new(),
             node_ids: node_ids.iter().copied().collect(),
+            leader: 1,
+            members: None,
             ticket: Some(ticket),
         };
         let chosen: BTreeSet<i32> =

@@ -5,9 +5,10 @@ use std::sync::{Arc, Weak};
 
 use tokio_util::task::TaskTracker;
 
-use super::{reachability, retirement};
+use super::vote::Claim;
+use super::{listener_names, reachability, retirement};
 use crate::node::BrokerHandles;
-use crate::node::{StartError, disk_watch};
+use crate::node::{StartError, disk_watch, problems};
 use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::types::NodeId;
 use klamm_client::ControllerChannel;
@@ -178,7 +179,11 @@ fn fence_while_store_fails(
 ///
 /// # Errors
 /// The controller rejected the registration, or did not accept it in time.
-pub async fn unfenced(handles: &BrokerHandles, lifecycle: &BrokerLifecycle) -> Result<(), StartError> {
+pub async fn unfenced(
+    handles: &BrokerHandles,
+    lifecycle: &BrokerLifecycle,
+    claim: Claim,
+) -> Result<(), StartError> {
     if lifecycle.wait_for_state(BrokerState::Recovery).await == BrokerState::ShuttingDown {
         let retired = retirement::retire_if_refused(handles, lifecycle).await;
         return Err(retired.map_or_else(|| not_taken_in(lifecycle), StartError::from));
@@ -186,12 +191,12 @@ pub async fn unfenced(handles: &BrokerHandles, lifecycle: &BrokerLifecycle) -> R
     // Broker listeners open now, so the stored TLS keys have to be applied.
     handles.reload_certificates().await;
     let _ = handles.caught_up.set(());
-    if handles.access.is_none() && handles.metadata.image().security.acls_with_ids().next().is_some() {
-        klamm_base::warn!("no authorizer, ACLs have no effect");
+    let endpoints = &handles.metadata.registration().endpoints;
+    let missing = listener_names::missing(&handles.metadata.image(), handles.node_id, endpoints);
+    for found in missing.into_iter().chain(problems::unenforced_acls(handles)) {
+        klamm_base::warn!("{} {}", found.problem.cause, found.problem.fix);
     }
-    if handles.metadata.broker_config().controller_quorum_auto_join_enable {
-        handles.metadata.quorum().join();
-    }
+    claim.take_vote(&handles.metadata);
     // A replica can be elected leader only if the controller knows its directory, and the controller elects leaders
     // when it unfences the broker.
     let clock = &handles.clock;

@@ -1,11 +1,15 @@
 //! Compares the listener names of a joining broker with those of the cluster. A follower connects to the leader's
 //! listener that has the name of its own inter-broker listener.
 
+use std::collections::BTreeSet;
+
+use klamm_activity::problems::{self, Finding};
 use klamm_base::types::NodeId;
 use klamm_client::admin::configs::{Kind, describe_request};
 use klamm_client::{ClientError, Peer};
 use klamm_config::BrokerConfig;
 use klamm_config::listener;
+use klamm_metadata::image::{Endpoint, Image};
 
 const KEYS: [&str; 5] = [
     "process.roles",
@@ -83,6 +87,22 @@ impl ListenerNames {
     }
 }
 
+/// Names the listeners that other running brokers have, and that a broker with these endpoints lacks.
+pub(crate) fn missing(image: &Image, id: NodeId, own: &[Endpoint]) -> Option<Finding> {
+    let others = image.brokers.values().filter(|one| !one.fenced && one.id != id);
+    let mut names: BTreeSet<&str> = others.flat_map(|one| &one.endpoints).map(|at| &*at.listener).collect();
+    names.retain(|name| own.iter().all(|at| *at.listener != **name));
+    let fix = format!(
+        "Restart it with the listeners of the other brokers, as in `--listen {}://HOST:PORT`.",
+        names.first()?
+    );
+    let cause = format!(
+        "Broker {id} lacks listeners that other brokers have: {}. Their clients cannot use the partitions and groups that it leads.",
+        Vec::from_iter(names).join(", ")
+    );
+    Some(problems::Kind::MissingListener.found(cause, &fix).titled(format!("Node {id} lacks a listener")))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -103,5 +123,15 @@ mod tests {
             assert_eq!(broker(listeners, named).check(&cluster).is_ok(), may_join, "{listeners}");
         }
         assert!(ListenerNames::parse(["controller", "PLAINTEXT://:1", "", "", "PLAINTEXT"]).is_none());
+    }
+
+    #[test]
+    fn a_listener_that_only_other_brokers_have_is_named() {
+        let model = klamm_metadata::controller::testing::Model::with_brokers(&[1]);
+        let theirs = &model.image.brokers[&1].endpoints;
+        let own = [Endpoint { listener: "OTHER".into(), ..theirs[0].clone() }];
+        let cause = missing(&model.image, 2, &own).expect("a finding").problem.cause;
+        assert!(cause.contains(&format!("have: {}.", theirs[0].listener)), "{cause}");
+        assert_eq!([missing(&model.image, 2, theirs), missing(&model.image, 1, &own)], [None, None]);
     }
 }

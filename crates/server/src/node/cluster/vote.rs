@@ -1,51 +1,160 @@
-//! Ownership of the id of a node that is only a controller. It has no broker registration, so the voters decide.
+//! Ownership of a voter's id. Every node passes [`claim`] before it registers or takes a vote.
 
 use std::sync::Arc;
 
 use tokio_util::task::TaskTracker;
 
 use super::retirement;
-use crate::node::BrokerHandles;
+use super::voter_watch::{self, Unknown};
+use crate::node::{BrokerHandles, StartError};
+use klamm_activity::problems::{Finding, Kind};
 use klamm_base::clock::MonotonicClock as _;
-use klamm_base::error::{ErrorCode, StorageError};
-use klamm_client::admin::nodes::{described_quorum, quorum_request};
+use klamm_base::error::StorageError;
+use klamm_base::types::NodeId;
 use klamm_config::listener::host_port;
 use klamm_metadata::{Image, Metadata};
 use klamm_quorum::Voter;
 
 const POLL_MS: i64 = 250;
 
-/// Joins the voters if that is enabled, and retires the directory once another one takes its vote.
+/// Proof that [`claim`] has checked this node's id.
+#[must_use]
+pub struct Claim(());
+
+impl Claim {
+    /// Joins the voters if that is enabled. A broker has to be registered first.
+    pub fn take_vote(self, metadata: &Metadata) {
+        let Self(()) = self;
+        if metadata.broker_config().controller_quorum_auto_join_enable {
+            metadata.quorum().join();
+        }
+    }
+}
+
+/// Waits until no running voter has this node's id, and starts to watch the voters.
 ///
 /// # Errors
-/// The directory has retired, as another one keeps voting under its id.
-pub async fn claim(handles: &Arc<BrokerHandles>, tasks: &TaskTracker) -> Result<(), StorageError> {
-    if handles.metadata.broker_config().controller_quorum_auto_join_enable {
-        await_stop_of_other(handles).await?;
-        handles.metadata.quorum().join();
+/// The id belongs to a voter that keeps running, or to a static one.
+pub async fn claim(handles: &Arc<BrokerHandles>, tasks: &TaskTracker) -> Result<Claim, StartError> {
+    let (metadata, config) = (&handles.metadata, handles.metadata.broker_config());
+    let registered = metadata.image().brokers.get(&handles.node_id).cloned();
+    let is_registered = |directory| registered.as_ref().is_some_and(|one| !one.has_other_disk(&[directory]));
+    let is_broker = config.roles().broker;
+    // A broker that has served under its id keeps starting, and reports the conflict as a problem.
+    let is_new_broker = is_broker && !is_registered(metadata.directory_id());
+    if is_new_broker && lacks_voters(metadata) {
+        check_not_static(handles).await?;
     }
-    tasks
-        .spawn(handles.stopping.clone().run_until_cancelled_owned(retire_when_replaced(Arc::clone(handles))));
-    Ok(())
+    // Between two brokers, the registration decides.
+    let is_contested =
+        other_voter(metadata).is_some_and(|other| !(is_broker && is_registered(other.key.directory_id)));
+    if is_contested && (is_new_broker || config.controller_quorum_auto_join_enable) {
+        await_stop_of_other(handles).await?;
+    }
+
+    let stopping = &handles.stopping;
+    if !is_broker {
+        tasks.spawn(stopping.clone().run_until_cancelled_owned(retire_when_replaced(Arc::clone(handles))));
+    }
+    tasks.spawn(stopping.clone().run_until_cancelled_owned(voter_watch::run(Arc::clone(handles))));
+    Ok(Claim(()))
+}
+
+pub(super) fn id_in_use(id: NodeId, role: &str) -> String {
+    format!(
+        "node.id {id} belongs to a running {role}: choose another, or stop that one. If it has stopped, the quorum needs a majority to notice"
+    )
+}
+
+pub fn static_id_refusal(id: NodeId) -> StartError {
+    StartError::Join(format!(
+        "node.id {id} belongs to a voter of a static quorum. To replace that node, start with its server.properties, which \
+         has controller.quorum.voters, and without --join. To add a broker, choose another id"
+    ))
+}
+
+/// Says why this node lacks the vote that it has asked for, or that belongs to its id.
+pub(crate) fn missing(handles: &BrokerHandles) -> Option<Finding> {
+    let (metadata, quorum) = (&handles.metadata, handles.metadata.quorum());
+    let (cause, fix) = if quorum.is_joining() {
+        (
+            "The node is not a voter yet, so the quorum survives fewer failures.",
+            "If that lasts, check that the other nodes reach its advertised address.",
+        )
+    } else if other_voter(metadata).is_some() {
+        (
+            "Another data directory has this node's vote, so the quorum survives fewer failures.",
+            "Restart this node with --join and the address of another one.",
+        )
+    } else if quorum.is_catching_up() {
+        (
+            "The node does not vote until it has caught up, as its disk is new or has lost writes.",
+            "If that lasts, start the other voters.",
+        )
+    } else if lacks_voters(metadata)
+        && handles.activity.voters.lock().members.is_static_voter(handles.node_id)
+    {
+        (
+            "The node has the id of a static voter, so it counts toward commits, but it cannot vote. An election can fail or \
+             lose metadata.",
+            "If it replaces that voter, restart it on the same data directory with the voter's server.properties and address. \
+             Otherwise move its partitions to a broker with another id, and stop it.",
+        )
+    } else {
+        return None;
+    };
+    Some(Kind::NotVoter.found(cause.to_owned(), fix))
+}
+
+/// True in a static quorum without `controller.quorum.voters`, where only the leader can name the voters.
+fn lacks_voters(metadata: &Metadata) -> bool {
+    metadata.quorum().status().is_some_and(|status| status.voters == 0)
+}
+
+/// Covers a formatted directory, which skips the checks of a join.
+async fn check_not_static(handles: &BrokerHandles) -> Result<(), StartError> {
+    let (config, clock) = (handles.metadata.broker_config(), &handles.clock);
+    let deadline_ms = clock.monotonic_ms() + i64::from(config.initial_broker_registration_timeout_ms);
+    loop {
+        match voter_watch::ask(handles, config.controller_quorum_fetch_timeout_ms.into()).await {
+            Ok(members) if members.is_static_voter(handles.node_id) => {
+                return Err(static_id_refusal(handles.node_id));
+            }
+            Ok(_) | Err(Unknown::Denied) => return Ok(()),
+            Err(Unknown::NoAnswer) if clock.monotonic_ms() >= deadline_ms => {
+                return Err(StartError::Registration);
+            }
+            Err(Unknown::NoAnswer) => clock.sleep_for(POLL_MS).await,
+        }
+    }
 }
 
 /// Voter with this node's id and another directory.
-pub(crate) fn other_voter(metadata: &Metadata) -> Option<Voter> {
+fn other_voter(metadata: &Metadata) -> Option<Voter> {
     let voter = metadata.quorum().stored_voters()?.0.remove(&metadata.node_id())?;
     (!voter.key.directory_id.is_nil() && voter.key.directory_id != metadata.directory_id()).then_some(voter)
 }
 
 /// Without this wait, a replaced node that starts again would evict its successor.
-async fn await_stop_of_other(handles: &BrokerHandles) -> Result<(), StorageError> {
+async fn await_stop_of_other(handles: &BrokerHandles) -> Result<(), StartError> {
     let (config, clock) = (handles.metadata.broker_config(), &handles.clock);
     let timeout_ms = i64::from(config.controller_quorum_fetch_timeout_ms);
     let (mut seen_ms, mut has_warned) = (clock.monotonic_ms(), false);
     let deadline_ms = seen_ms + i64::from(config.initial_broker_registration_timeout_ms).max(2 * timeout_ms);
     while let Some(other) = other_voter(&handles.metadata) {
-        let is_running = is_fetching(handles, timeout_ms).await;
+        let is_running = match voter_watch::ask(handles, timeout_ms).await {
+            Ok(members) => Some(members.running.contains(&handles.node_id)),
+            // A node that may not ask joins as in Kafka.
+            Err(Unknown::Denied) => Some(false),
+            Err(Unknown::NoAnswer) => None,
+        };
         let now_ms = clock.monotonic_ms();
         match is_running {
-            Some(true) if now_ms >= deadline_ms => return Err(retire(handles, other).await),
+            // A controller does not replace a broker's records, so that directory stays usable.
+            Some(true) if now_ms >= deadline_ms && config.roles().broker => {
+                return Err(StartError::Join(id_in_use(handles.node_id, "controller")));
+            }
+            Some(true) if now_ms >= deadline_ms => return Err(retire(handles, other).await.into()),
             Some(true) | None => seen_ms = now_ms,
             // One answer is not enough, as a new leader has not heard from every voter yet.
             Some(false) if now_ms >= seen_ms + timeout_ms => break,
@@ -57,22 +166,6 @@ async fn await_stop_of_other(handles: &BrokerHandles) -> Result<(), StorageError
         clock.sleep_for(POLL_MS).await;
     }
     Ok(())
-}
-
-/// Asks the leader about the voter with this node's id; `None` without an answer. A node that may not ask joins as in Kafka.
-async fn is_fetching(handles: &BrokerHandles, timeout_ms: i64) -> Option<bool> {
-    let response = handles.controller.call(quorum_request(), 1..=2, timeout_ms).await.ok()?;
-    if response.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
-        return Some(false);
-    }
-    let voters = described_quorum(response).ok()?.0.current_voters;
-    // The leader reports its own clock as its last fetch.
-    let now_ms = voters.iter().map(|one| one.last_fetch_timestamp).max()?;
-    Some(
-        voters
-            .iter()
-            .any(|one| one.replica_id.0 == handles.node_id && one.last_fetch_timestamp > now_ms - timeout_ms),
-    )
 }
 
 async fn retire_when_replaced(handles: Arc<BrokerHandles>) {
