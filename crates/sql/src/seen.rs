@@ -7,11 +7,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::children::for_each_child;
 use crate::columns::is_json;
+use crate::functions::mixed::{is_blank, is_word};
 use crate::functions::number::{is_numeral, parse_number};
-use crate::functions::time::{ZERO_DATE, instant, is_duration};
+use crate::functions::time::{instant, is_duration};
 
 /// A set of the constants below.
-pub(crate) type Kinds = u16;
+pub(crate) type Kinds = u32;
 pub(crate) const BOOLEAN: Kinds = 1;
 pub(crate) const INTEGER: Kinds = 1 << 1;
 /// An integer beyond 64 bits.
@@ -33,9 +34,13 @@ pub(crate) const UNKNOWN: Kinds = 1 << 13;
 const SKIPPED: Kinds = 1 << 14;
 /// With [`TEXT`], for one that converts to a number without being a numeral, such as `007`.
 pub(crate) const CODE: Kinds = 1 << 15;
+/// A text without digits, which may stand for a missing value.
+pub(crate) const WORD: Kinds = 1 << 16;
+pub(crate) const TIMES: Kinds = DATE | TIMESTAMP | DURATION;
 pub(crate) const NUMBERS: Kinds = BOOLEAN | INTEGER | HUGE | FRACTION;
 pub(crate) const NUMERALS: Kinds = INTEGER_TEXT | FRACTION_TEXT;
 
+const TEXT_START_CHARS: usize = 32;
 const DEPTH_MAX: usize = 24;
 const PATHS_MAX: usize = 50_000;
 /// Limits for the members of an object that the statement does not name.
@@ -47,8 +52,10 @@ pub(crate) struct Seen {
     pub kinds: Kinds,
     /// The least and the greatest length of the numerals.
     pub widths: Option<(usize, usize)>,
-    /// How many more of the texts are numbers or durations than are not.
+    /// How many more of the values are numbers or times than are other texts. Blanks do not count.
     pub lead: i64,
+    /// The starts of up to two such texts, which tell a repeated placeholder from prose.
+    pub texts: BTreeSet<String>,
     pub members: BTreeMap<String, Self>,
     /// The items of arrays, and the members that the statement does not name.
     pub others: Option<Box<Self>>,
@@ -135,7 +142,7 @@ impl<'w> Observer<'w> {
     /// Notes valid JSON.
     pub fn json(&mut self, seen: &mut Seen, json: &str, depth: usize) {
         let json = json.trim_ascii();
-        seen.kinds |= match json.as_bytes() {
+        let kinds = match json.as_bytes() {
             [b'"', ..] => return self.text(seen, &content(json), depth),
             [first @ (b'{' | b'['), ..] => {
                 self.children(seen, json, depth, &mut |_, _| {});
@@ -147,18 +154,19 @@ impl<'w> Observer<'w> {
             _ if json.contains(['.', 'e', 'E']) => FRACTION,
             _ => HUGE,
         };
+        seen.kinds |= kinds;
+        seen.lead += i64::from(kinds & NUMBERS != 0);
     }
 
     pub fn text(&mut self, seen: &mut Seen, text: &str, depth: usize) {
         let kinds = match text.trim_ascii_start().as_bytes() {
-            [] => BLANK,
+            _ if is_blank(text) => BLANK,
             // Only these letters begin a boolean, infinity or a duration.
             [first @ (b'a'..=b'z' | b'A'..=b'Z'), ..]
                 if !matches!(first, b't' | b'f' | b'i' | b'I' | b'P') =>
             {
                 TEXT
             }
-            _ if text.starts_with(ZERO_DATE) => BLANK,
             // Paths also lead into JSON that is stored as a string.
             [b'{' | b'[', ..] if self.has_paths && is_json(text) => {
                 self.children(seen, text, depth, &mut |_, _| {});
@@ -166,7 +174,7 @@ impl<'w> Observer<'w> {
             }
             // SQLite also reads JSON5.
             [b'{' | b'[', ..] => TEXT | UNKNOWN,
-            _ if is_numeral(text) && text.contains('.') => FRACTION_TEXT,
+            _ if is_numeral(text) && text.contains(['.', 'e', 'E']) => FRACTION_TEXT,
             _ if is_numeral(text) => INTEGER_TEXT,
             _ if instant(text).is_some() => {
                 if text.len() <= "2026-01-31".len() {
@@ -179,8 +187,11 @@ impl<'w> Observer<'w> {
             _ if parse_number(text).is_some() => TEXT | CODE,
             _ => TEXT,
         };
-        seen.kinds |= kinds;
-        seen.lead += i64::from(kinds & (NUMERALS | DURATION) != 0) - i64::from(kinds == TEXT);
+        seen.kinds |= if kinds == TEXT && is_word(text) { WORD } else { kinds };
+        seen.lead += i64::from(kinds & (NUMERALS | TIMES) != 0) - i64::from(kinds == TEXT);
+        if kinds == TEXT && seen.texts.len() < 2 {
+            seen.texts.insert(text.chars().take(TEXT_START_CHARS).collect());
+        }
         if kinds == INTEGER_TEXT {
             let width = if text.starts_with('-') { 0 } else { text.len() };
             seen.widths =

@@ -2,6 +2,7 @@
 
 mod aggregates;
 pub mod exact;
+pub mod mixed;
 pub mod number;
 pub mod time;
 
@@ -41,11 +42,10 @@ const SCALARS: &[(&str, i32, Scalar)] =
             if call.get_raw(0).as_blob().is_ok() { Ok(Value::Null) } else { call.get(0) }
         }),
         ("klamm_json", 1, |call| if is_json(&text(call.get_raw(0))) { call.get(0) } else { Ok(Value::Null) }),
-        ("klamm_order", 2, |call| order([call.get_raw(0), call.get_raw(1)]).map(Value::from)),
     ];
 
 pub fn register(database: &Connection, limits: Limits) -> Result<()> {
-    for (name, arguments, function) in [SCALARS, number::SCALARS, time::SCALARS].concat() {
+    for (name, arguments, function) in [SCALARS, mixed::SCALARS, number::SCALARS, time::SCALARS].concat() {
         database.create_scalar_function(name, arguments, PURE, move |call| {
             if (0..call.len()).any(|index| call.get_raw(index) == ValueRef::Null) {
                 Ok(Value::Null)
@@ -74,54 +74,6 @@ pub fn take_warnings() -> Vec<String> {
 /// Keeps the warning of a wrong unit: it concerns a whole field, which a join evaluates only for its index.
 pub fn forget_warnings() {
     WARNINGS.with_borrow_mut(|all| all.retain(|kind, text| *kind == "epoch" && text.is_some()));
-}
-
-/// True for a text such as `""` or `"n/a"`. One with digits may be a number or a time in an unknown format.
-pub fn is_word(text: &str) -> bool {
-    !text.contains(|character: char| character.is_ascii_digit()) && !text.starts_with(['{', '['])
-        || text.starts_with(time::ZERO_DATE)
-}
-
-/// Returns NULL, with a warning.
-fn skip(text: &str, expected: &'static str) -> Value {
-    warn(expected, || {
-        format!(
-            "'{text:.80}' is not {expected}: such values are NULL in calculations, and for <, > and BETWEEN"
-        )
-    });
-    Value::Null
-}
-
-/// Compares values of mixed fields: -1, 0 or 1, and NULL for a word and a number or a time.
-fn order(values: [ValueRef<'_>; 2]) -> Result<Option<i8>> {
-    let unordered = |other: ValueRef<'_>, expected| {
-        let word = other.as_str().ok().filter(|text| is_word(text)).ok_or_else(|| not_a(other, expected))?;
-        skip(word, expected);
-        Ok(None)
-    };
-    if let [Ok(one), Ok(other)] = values.each_ref().map(ValueRef::as_str) {
-        return match [one, other].map(|text| time::instant(text).is_some()) {
-            [true, false] if is_word(other) || !time::is_bound(other) => unordered(values[1], "a time"),
-            [false, true] if is_word(one) || !time::is_bound(one) => unordered(values[0], "a time"),
-            [false, false] => match [one, other].map(number::is_numeral) {
-                [true, false] if is_word(other) => unordered(values[1], "a number"),
-                [false, true] if is_word(one) => unordered(values[0], "a number"),
-                _ => Ok(Some(number::collate(one, other) as i8)),
-            },
-            _ => Ok(Some(time::collate(one, other) as i8)),
-        };
-    }
-    match values.map(number::number) {
-        [Ok(Value::Integer(one)), Ok(Value::Integer(other))] => Ok(Some(one.cmp(&other) as i8)),
-        [Ok(one), Ok(other)] => {
-            let real = |value: &Value| {
-                <f64 as rusqlite::types::FromSql>::column_result(value.into()).unwrap_or(f64::NAN)
-            };
-            Ok(real(&one).partial_cmp(&real(&other)).map(|order| order as i8))
-        }
-        [Err(_), _] => unordered(values[0], "a number"),
-        [_, Err(_)] => unordered(values[1], "a number"),
-    }
 }
 
 /// The path within the payload, if the JSON is a Connect envelope and the path starts with a field.

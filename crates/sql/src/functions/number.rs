@@ -8,7 +8,8 @@ use rusqlite::functions::Context;
 use rusqlite::types::{Value, ValueRef};
 
 use super::exact::{self, nearest, pack_decimal, show_decimal, unpack_decimal};
-use super::{Scalar, failed, is_word, not_a, skip, text, warn};
+use super::mixed::{is_word, skip};
+use super::{Scalar, failed, not_a, text, warn};
 use klamm_schema::value::decimal;
 
 /// Doubles hold all integers up to this magnitude.
@@ -95,11 +96,18 @@ pub const SCALARS: &[(&str, i32, Scalar)] = &[
     ("klamm_abs", 1, |call| packed(&to_decimal(call.get_raw(0))?.abs())),
 ];
 
-/// True for the usual text of a number. `007` and `1e5` are more often codes.
+/// True for the usual text of a number, such as `9.5`, `0E-8` or `1.0E10`. `007` and `1e5` are more often codes.
 pub fn is_numeral(text: &str) -> bool {
     let digits = text.strip_prefix('-').unwrap_or(text);
+    let (digits, exponent) = digits.split_once(['e', 'E']).unwrap_or((digits, "+0"));
+    let Some(exponent) = exponent.strip_prefix(['+', '-']).or(digits.contains('.').then_some(exponent))
+    else {
+        return false;
+    };
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, "0"));
-    [whole, fraction].iter().all(|part| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit()))
+    [whole, fraction, exponent]
+        .iter()
+        .all(|part| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit()))
         && (whole.len() == 1 || !whole.starts_with('0'))
 }
 
@@ -107,7 +115,7 @@ pub fn is_numeral(text: &str) -> bool {
 fn plain(value: ValueRef<'_>) -> Option<Value> {
     let fits = |text: &str| {
         matches!(text, "true" | "false")
-            || is_numeral(text) && (text.contains('.') || text.parse::<i64>().is_ok())
+            || is_numeral(text) && (text.contains(['.', 'e', 'E']) || text.parse::<i64>().is_ok())
     };
     value.as_str().map_or(true, fits).then(|| number(value).ok())?
 }
@@ -120,7 +128,9 @@ pub fn binary_integer(bytes: &[u8]) -> Option<i64> {
 
 /// Orders texts that are numbers by their values, after blanks and before other texts.
 pub fn collate(one: &str, other: &str) -> Ordering {
-    let value = |text: &str| text.parse::<f64>().ok().filter(|_| !text.contains(char::is_alphabetic));
+    let value = |text: &str| {
+        text.parse::<f64>().ok().filter(|_| !text.contains(char::is_alphabetic) || is_numeral(text))
+    };
     let order = match (value(one), value(other)) {
         _ if one == other => Ordering::Equal,
         (Some(first), Some(second)) if first != second => first.total_cmp(&second),

@@ -9,12 +9,11 @@ use rusqlite::Result;
 use rusqlite::functions::Context;
 use rusqlite::types::{Value, ValueRef};
 
+use super::mixed::{is_word, skip};
 use super::number::{number, packed, to_decimal};
-use super::{Scalar, failed, is_word, not_a, skip, text, warn};
+use super::{Scalar, failed, not_a, text, warn};
 use klamm_schema::value::time::{DAY, Kind, SECOND, Temporal};
 
-/// How MySQL writes a missing date.
-pub const ZERO_DATE: &str = "0000-00-00";
 const EPOCH: Date = civil::date(1970, 1, 1);
 /// The years 0 to 9999, outside of which SQLite's date functions give NULL.
 const JULIAN_DAYS: std::ops::Range<f64> = 1_721_059.5..5_373_484.5;
@@ -69,7 +68,8 @@ pub const SCALARS: &[(&str, i32, Scalar)] = &[
     }),
     // Checks a number that is compared with ticks since 1970.
     ("klamm_plausible", 3, |call| {
-        let (count, digits) = (call.get::<f64>(0)?, temporal(call)?.digits);
+        let count = call.get::<f64>(0).ok().or_else(|| text(call.get_raw(0)).parse().ok());
+        let (Some(count), digits) = (count, temporal(call)?.digits) else { return call.get(0) };
         let is_recent = |digits: u8| RECENT_SECONDS.contains(&(count / 10_f64.powi(digits.into())));
         if [0, 3, 6, 9].into_iter().any(|other| other != digits && is_recent(other)) {
             let unit = ["seconds", "milliseconds", "microseconds", "nanoseconds"][usize::from(digits / 3)];

@@ -10,7 +10,7 @@ use super::topics::is_reserved;
 use super::unify::{unify, widest};
 use super::{Origin, Result, Rewriter, Term, Type, refuse};
 use crate::functions::time;
-use crate::seen::{BLANK, TEXT};
+use crate::seen::{BLANK, TEXT, WORD};
 use klamm_schema::value::decimal;
 use klamm_schema::value::time::{DAY, Kind, SECOND, Temporal};
 
@@ -283,9 +283,10 @@ impl<'a> Rewriter<'a> {
             }
             Takes::Counted => {
                 if term.traits.is_mixed
+                    && !term.document.is_prose()
                     && term.traits.is_inferred
                     && term.origin.is_some()
-                    && term.document.kinds() & (TEXT | BLANK) != 0
+                    && term.document.kinds() & (TEXT | WORD | BLANK) != 0
                 {
                     let warning =
                         "count includes the words and blanks of a mixed field, which calculations skip";
@@ -325,7 +326,7 @@ fn moment<'a>(check: &str, term: &Term<'a>, all: &[Term<'a>]) -> Result<Term<'a>
     match term.quoted() {
         Some(text) if text.contains('%') => refuse("the format comes first, as in strftime('%Y', timestamp)"),
         Some(text) if is_among("now subsec subsecond", &text.to_ascii_lowercase()) => Ok(term.clone()),
-        Some(text) if crate::functions::is_word(text) => {
+        Some(text) if crate::functions::mixed::is_word(text) => {
             refuse(format!("'{text}' is no time: write 'now', or one such as '{}'", Kind::Utc.example()))
         }
         _ => Ok(match term.time().kind.time().filter(|_| unit == "unixepoch") {

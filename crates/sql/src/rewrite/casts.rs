@@ -80,9 +80,12 @@ pub fn cast<'a>(term: &Term<'a>, target: Option<&ast::Type<'_>>) -> Result<Term<
                 || value.quoted().is_some_and(|text| text.parse::<i64>().is_ok())) =>
         {
             let traits = Traits { is_inferred: true, ..Traits::default() };
-            Term { traits, ..native(number()?, "NUMERIC", Type::Integer) }
+            Term { traits, ..native(number()?, "NUMERIC", value.unit().map_or(Type::Integer, Type::Epoch)) }
         }
-        _ if has("num") => native(number()?, "NUMERIC", Type::Real),
+        _ if has("num") => Term {
+            traits: Traits { unit: value.unit(), ..Traits::default() },
+            ..native(number()?, "NUMERIC", Type::Real)
+        },
         _ => {
             return refuse(format!(
                 "cannot cast {} to '{name}': use integer, real, decimal, text, blob, boolean, date, time, timestamp or interval",

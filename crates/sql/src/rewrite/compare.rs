@@ -4,10 +4,10 @@ use super::signatures::Takes;
 use super::term::{DURATION, MONTHS_NEED_DATE};
 use super::{Result, Rewriter, Term, Type, listed, refuse};
 use crate::columns::is_json;
-use crate::functions::is_word;
+use crate::functions::mixed::{is_blank, is_word};
 use crate::functions::number::parse_number;
 use crate::functions::time::is_bound;
-use crate::seen::{BLANK, INTEGER_TEXT};
+use crate::seen::{BLANK, INTEGER_TEXT, WORD};
 use klamm_schema::value::Shape;
 use klamm_schema::value::connect::Envelope;
 use klamm_schema::value::time::{Kind, Temporal};
@@ -15,20 +15,35 @@ use klamm_schema::value::time::{Kind, Temporal};
 #[derive(Default)]
 struct Operands<'a> {
     terms: [Term<'a>; 2],
-    /// True if only the values can tell how they are ordered.
-    are_mixed: bool,
+    /// The function that orders them, if they [may have words](crate::functions::mixed).
+    order: Option<&'static str>,
 }
 
 fn plain<'a>(one: Term<'a>, other: Term<'a>) -> Result<Operands<'a>> {
-    Ok(Operands { terms: [one, other], are_mixed: false })
+    Ok(Operands { terms: [one, other], order: None })
 }
 
 fn mixed<'a>(one: &Term<'a>, other: &Term<'a>) -> Result<Operands<'a>> {
-    Ok(Operands { terms: [one.native(), other.native()], are_mixed: true })
+    let order = match one.kind {
+        Type::Time(time) if time.kind.is_instant() => "klamm_order_instants",
+        Type::Time(_) => "klamm_order_lengths",
+        kind if kind == Type::Any || other.quoted().is_some_and(|text| parse_number(text).is_none()) => {
+            "klamm_order_any"
+        }
+        _ => "klamm_order_numbers",
+    };
+    Ok(Operands { terms: [one.native(), other.native()], order: Some(order) })
 }
 
 fn is_mixed(term: &Term<'_>) -> bool {
     term.traits.is_mixed || term.kind == Type::Any
+}
+
+/// True for a constant word that is compared with a field that has words.
+fn is_word_for(field: &Term<'_>, constant: &Term<'_>) -> bool {
+    field.document.kinds() & WORD != 0
+        && !constant.is_time(Kind::Utc)
+        && constant.quoted().is_some_and(|text| is_word(text) && !is_blank(text))
 }
 
 fn described(term: &Term<'_>) -> String {
@@ -37,16 +52,19 @@ fn described(term: &Term<'_>) -> String {
 
 impl<'a> Rewriter<'a> {
     pub(super) fn compare(&mut self, left: &Term<'a>, operator: &str, right: &Term<'a>) -> Result<String> {
-        let Operands { mut terms, are_mixed } = self.operands(left, right, is_order(operator))?;
+        let Operands { mut terms, order } = self.operands(left, right, is_order(operator))?;
         if matches!(operator, "=" | "IS") {
             self.index([left, right], &mut terms);
         }
         let [left, right] = terms;
-        Ok(if are_mixed {
-            format!("klamm_order({}, {}) {operator} 0", left.sql, right.sql)
-        } else {
-            format!("{} {operator} {}", left.sql, right.sql)
-        })
+        let Some(order) = order else { return Ok(format!("{} {operator} {}", left.sql, right.sql)) };
+        let results = match operator {
+            "<" => "-1",
+            "<=" => "-1, 0",
+            ">=" => "0, 1",
+            _ => "1",
+        };
+        Ok(format!("{order}({}, {}) IN ({results})", left.sql, right.sql))
     }
 
     pub(super) fn compare_rows(
@@ -77,9 +95,13 @@ impl<'a> Rewriter<'a> {
         }
         let mut rows = [Vec::new(), Vec::new()];
         for (left, right) in left.iter().zip(right) {
-            let Operands { terms, are_mixed } = self.operands(left, right, is_order)?;
+            let Operands { terms, order } = self.operands(left, right, is_order)?;
             for (row, term) in rows.iter_mut().zip(terms) {
-                row.push(if are_mixed { term.unmixed().unwrap_or_else(|| term.ordered()) } else { term });
+                row.push(if order.is_some() {
+                    term.unmixed().unwrap_or_else(|| term.ordered())
+                } else {
+                    term
+                });
             }
         }
         Ok(rows)
@@ -96,10 +118,12 @@ impl<'a> Rewriter<'a> {
                 );
                 self.warn(one.document.source(), &warning);
             }
-            // One later record can decide between text and numeric text.
-            let has_numerals = one.kind == Type::Numeral || one.document.kinds() & !BLANK == INTEGER_TEXT;
+            // Later records can decide between text and another type.
+            let may_change = one.kind == Type::Numeral
+                || one.document.kinds() & !BLANK == INTEGER_TEXT
+                || one.document.kinds() & WORD != 0 && !other.quoted().is_some_and(is_word);
             self.done.needs_all |=
-                is_order && has_numerals && one.traits.is_inferred && !other.kind.is_number();
+                is_order && may_change && one.traits.is_inferred && !other.kind.is_number();
             if is_order
                 && one.scalar().kind == Type::Time(DURATION)
                 && !other.is_time(Kind::Duration)
@@ -107,6 +131,12 @@ impl<'a> Rewriter<'a> {
             {
                 let warning = format!("'{text}' is compared as text: a duration needs a unit, as in '30s'");
                 self.warn(one.document.source(), &warning);
+            }
+            if is_order
+                && matches!(one.scalar().kind, Type::Time(_) | Type::Numeral)
+                && is_word_for(one, other)
+            {
+                self.warn(one.document.source(), &format!("{} is compared as text", other.sql));
             }
             if is_order && other.kind == Type::Text {
                 self.question_order(one, other);
@@ -129,7 +159,7 @@ impl<'a> Rewriter<'a> {
             }
         }
         let operands = self.typed(convert(left, right, is_order))?;
-        self.can_fail |= operands.are_mixed || operands.terms.iter().any(|term| term.can_fail);
+        self.can_fail |= operands.order.is_some() || operands.terms.iter().any(|term| term.can_fail);
         Ok(operands)
     }
 
@@ -225,7 +255,11 @@ fn convert<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
         ),
         // Its numbers count in the same unit.
         Type::Epoch(unit) if !is_numeral && !other.kind.is_number() || other.traits.is_loose => {
-            let counted = Term { kind: Type::Text, traits: other.traits, ..other.counted(unit, unit.tick()) };
+            let counted = Term {
+                kind: Type::Text,
+                traits: other.traits,
+                ..in_unit_of(other, one).counted(unit, unit.tick())
+            };
             times(&one.time(), unit, if other.literal.is_some() { other } else { &counted }, is_order)
         }
         Type::Epoch(_) | Type::Decimal(_) | Type::Integer | Type::Real | Type::Number => {
@@ -233,8 +267,13 @@ fn convert<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
         }
         Type::Any if is_order && other.quoted().is_none_or(|text| !is_word(text)) => mixed(one, other),
         Type::Any => plain(one.map("klamm_plain(", ")"), other.map("klamm_plain(", ")")),
-        Type::Numeral if is_order && is_numeral && (is_mixed(one) || is_mixed(other)) => mixed(one, other),
-        Type::Numeral if is_order && (is_numeral || other.literal.is_none()) => collated("klamm_numeral"),
+        Type::Numeral if is_order && (is_numeral || other.literal.is_none()) => {
+            if is_mixed(one) || is_mixed(other) || other.document.kinds() & (BLANK | WORD) != 0 {
+                mixed(one, other)
+            } else {
+                collated("klamm_numeral")
+            }
+        }
         Type::Text if is_order && (one.traits.is_loose || other.traits.is_loose) => collated("klamm_time"),
         Type::Numeral | Type::Text if one.may_inherit_collation() || other.may_inherit_collation() => {
             collated("binary")
@@ -306,7 +345,7 @@ fn times<'a>(one: &Term<'a>, time: Temporal, other: &Term<'a>, is_order: bool) -
             } else {
                 is_word(text) || is_bound(text) && text.len() >= 10 || !is_instant
             };
-            if !(text.is_empty() || fits && (is_loose || is_mixed(one))) {
+            if !(text.is_empty() || is_word_for(one, other) || fits && (is_loose || is_mixed(one))) {
                 return wrong_time(time, other);
             }
             other.clone()
@@ -314,16 +353,19 @@ fn times<'a>(one: &Term<'a>, time: Temporal, other: &Term<'a>, is_order: bool) -
         (Type::Text | Type::Numeral | Type::Time(_), None) if is_loose && !is_order => other.clone(),
         (kind, None) if is_mixed(other) && kind.time().is_none() && !is_order => other.clone(),
         (kind, None) if matches!(kind, Type::Text | Type::Numeral) || is_mixed(other) => {
-            other.timed("time", time, one.kind)
+            let mut checked = other.timed("time", time, one.kind);
+            checked.traits.is_mixed = true;
+            checked
         }
         (_, None) => return wrong_time(time, other),
     };
-    if is_order && (is_mixed(one) || is_mixed(other)) && other.quoted() != Some("") {
-        return if is_instant {
-            mixed(one, &converted)
-        } else {
-            plain(one.unmixed().unwrap_or_else(|| one.ordered()), converted.unmixed().unwrap_or(converted))
-        };
+    // `> ''` and `< 'a'` exclude blanks and words.
+    if is_order
+        && [one, other, &converted].into_iter().any(is_mixed)
+        && !other.quoted().is_some_and(is_blank)
+        && !is_word_for(one, other)
+    {
+        return mixed(one, &converted);
     }
     let collation = if is_instant { "time" } else { "length" };
     plain(one.collated(collation), converted.collated(collation))
@@ -340,6 +382,8 @@ fn numbers<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
             other.sql
         ));
     }
+    let [one, other] = &[(one, other), (other, one)]
+        .map(|(own, peer)| if is_exact { own.clone() } else { in_unit_of(own, peer) });
     let is_sure = |term: &Term<'_>| term.kind.is_number() && !term.traits.is_mixed;
     if is_order {
         let may_have_words =
@@ -347,15 +391,12 @@ fn numbers<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
         return match is_mixed(one) || is_mixed(other) || may_have_words {
             true => mixed(&if is_mixed(one) { one.map("klamm_plain(", ")") } else { one.clone() }, other),
             false if is_exact => plain(one.decimal(), other.decimal()),
-            false => plain(
-                in_unit_of(one, other).unwrap_or_else(|| one.number(false)),
-                in_unit_of(other, one).unwrap_or_else(|| other.number(false)),
-            ),
+            false => plain(one.number(false), other.number(false)),
         };
     }
-    let [one, other] = [(one, other), (other, one)].map(|(term, peer)| match (is_sure(term), is_exact) {
+    let [one, other] = [one, other].map(|term| match (is_sure(term), is_exact) {
         (true, true) => term.decimal(),
-        (true, false) => in_unit_of(term, peer).unwrap_or_else(|| term.clone()),
+        (true, false) => term.clone(),
         (false, true) => term.map("klamm_try_decimal(", ")"),
         // Two texts such as '007' and '7' stay different.
         (false, false) if !is_sure(one) && !is_sure(other) => term.map("klamm_plain(", ")"),
@@ -364,9 +405,15 @@ fn numbers<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
     plain(one, other)
 }
 
-/// For a plain number that is compared with ticks since 1970, returns a term that warns if it seems to have another unit.
-fn in_unit_of<'a>(own: &Term<'a>, peer: &Term<'a>) -> Option<Term<'a>> {
+/// The same value. If the peer counts ticks since 1970, it warns of a number that seems to have another unit.
+fn in_unit_of<'a>(own: &Term<'a>, peer: &Term<'a>) -> Term<'a> {
     let unit =
-        peer.unit().filter(|unit| own.unit().is_none() && matches!(unit.kind, Kind::Local | Kind::Utc))?;
-    Some(own.number(false).timed("plausible", unit, Type::Number))
+        peer.unit().filter(|unit| own.unit().is_none() && matches!(unit.kind, Kind::Local | Kind::Utc));
+    unit.map_or_else(
+        || own.clone(),
+        |unit| {
+            let Term { sql, origin, .. } = own.timed("plausible", unit, own.kind);
+            Term { origin, ..own.named(sql) }
+        },
+    )
 }

@@ -7,7 +7,7 @@ use super::{Term, Type};
 use crate::plan::Types;
 use crate::seen::{
     self, ARRAY, BLANK, DATE, FRACTION, FRACTION_TEXT, HUGE, INTEGER, Kinds, NUMBERS, NUMERALS, OBJECT, Seen,
-    TEXT, UNKNOWN,
+    TEXT, TIMES, UNKNOWN, WORD,
 };
 use klamm_schema::value::Shape;
 use klamm_schema::value::time::Temporal;
@@ -105,10 +105,22 @@ impl<'a> Document<'a> {
             .filter(|width| self.kinds() == seen::INTEGER_TEXT && widths.len() == 1 && *width > 0)
     }
 
-    /// True if most values of a text are numbers or durations, whose own order the user may expect.
-    pub fn is_mostly_ordered(&self) -> bool {
-        self.kinds() & seen::CODE == 0
-            && self.0.iter().filter_map(|part| part.seen).map(|seen| seen.lead).sum::<i64>() > 0
+    fn lead(&self) -> i64 {
+        self.0.iter().filter_map(|part| part.seen).map(|seen| seen.lead).sum()
+    }
+
+    /// True if most values are texts, unless they are one placeholder that repeats.
+    pub fn is_prose(&self) -> bool {
+        let texts = self.0.iter().filter_map(|part| part.seen).flat_map(|seen| &seen.texts);
+        self.lead() < 0 && texts.collect::<BTreeSet<_>>().len() > 1
+    }
+
+    /// True if a text has numbers or times, whose own order the user may expect. A schema's strings are no numbers.
+    pub fn has_other_order(&self, is_inferred: bool) -> bool {
+        let kinds = self.kinds();
+        let has_counts = kinds & NUMERALS != 0 && kinds & seen::CODE == 0 && self.lead() > 0;
+        kinds & TIMES != 0 && kinds & !(DATE | seen::TIMESTAMP) != 0
+            || is_inferred && (has_counts || kinds & (NUMBERS | FRACTION_TEXT) != 0)
     }
 
     pub fn is_absent(&self) -> bool {
@@ -191,7 +203,8 @@ impl<'a> Document<'a> {
                 Term { traits: Traits { is_inferred: true, ..Traits::default() }, ..decimal(0) }
             }
             _ => {
-                let (kind, traits) = infer(kinds | least_kinds(&shape, kinds));
+                let least = least_kinds(&shape, kinds);
+                let (kind, traits) = infer(kinds | least, least & NUMBERS == 0 && self.is_prose());
                 of(kind, Traits { is_inferred: shape == Shape::Any, ..traits })
             }
         };
@@ -210,12 +223,14 @@ fn least_kinds(shape: &Shape, kinds: Kinds) -> Kinds {
     }
 }
 
-/// The type of a field with these values.
-fn infer(kinds: Kinds) -> (Type, Traits) {
+/// The type of a field with these values. Words and blanks make it [mixed](crate::functions::mixed), and change it only in prose.
+fn infer(kinds: Kinds, is_prose: bool) -> (Type, Traits) {
     let times = DATE | seen::TIMESTAMP;
-    let only = |own: Kinds| kinds & own != 0 && kinds & !(own | BLANK) == 0;
+    let only = |own: Kinds| !is_prose && kinds & own != 0 && kinds & !(own | BLANK | WORD) == 0;
     let (kind, own) = match kinds {
         0 => (Type::Null, 0),
+        // As text, the numbers would be strings in the result.
+        _ if kinds & NUMBERS != 0 && is_prose => (Type::Any, 0),
         _ if kinds & NUMBERS != 0 && kinds & (FRACTION | FRACTION_TEXT | HUGE) != 0 => (Type::Real, NUMBERS),
         _ if kinds & NUMBERS != 0 => (Type::Integer, NUMBERS),
         _ if kinds & !(ARRAY | OBJECT) == 0 => (Type::Json, kinds),

@@ -85,7 +85,7 @@ impl<'a> Rewriter<'a> {
             Expr::Binary(left, operator, right) => self.binary(left, *operator, right),
             Expr::Unary(operator, operand) => self.unary(*operator, operand),
             Expr::Between { lhs, not, start, end } => {
-                self.between(lhs, start, end).map(|sql| truth(&sql, *not))
+                self.between(lhs, *not, start, end).map(|sql| truth(&sql, false))
             }
             Expr::InList { lhs, not, rhs: Some([Expr::Subquery(rhs)]) }
             | Expr::InSelect { lhs, not, rhs } => {
@@ -159,7 +159,13 @@ impl<'a> Rewriter<'a> {
         }
     }
 
-    fn between(&mut self, value: &'a Expr<'a>, start: &'a Expr<'a>, end: &'a Expr<'a>) -> Result<String> {
+    fn between(
+        &mut self,
+        value: &'a Expr<'a>,
+        not: bool,
+        start: &'a Expr<'a>,
+        end: &'a Expr<'a>,
+    ) -> Result<String> {
         let (value, start, end) = (self.row_value(value)?, self.row_value(start)?, self.row_value(end)?);
         // The value may be random, and is then needed only once.
         if let ([value], [start], [end]) = (&value[..], &start[..], &end[..])
@@ -170,12 +176,15 @@ impl<'a> Rewriter<'a> {
                     && !is_unquoted_date(term)
             })
         {
-            return Ok(format!("{} BETWEEN {} AND {}", value.sql, start.sql, end.sql));
+            let operator = if not { "NOT BETWEEN" } else { "BETWEEN" };
+            return Ok(format!("{} {operator} {} AND {}", value.sql, start.sql, end.sql));
         }
+        // A word is neither inside nor outside of a range.
+        let [first, connective, second] = if not { ["<", "OR", ">"] } else { [">=", "AND", "<="] };
         Ok(format!(
-            "{} AND {}",
-            self.compare_rows(&value, ">=", &start)?,
-            self.compare_rows(&value, "<=", &end)?
+            "{} {connective} {}",
+            self.compare_rows(&value, first, &start)?,
+            self.compare_rows(&value, second, &end)?
         ))
     }
 

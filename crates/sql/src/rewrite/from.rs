@@ -117,7 +117,7 @@ impl<'a> Rewriter<'a> {
         // A scalar is its own item.
         let has_items = function == "json_each"
             && (kinds & !(ARRAY | OBJECT) == 0
-                || kinds == crate::seen::TEXT && document.items().kinds() != 0);
+                || kinds & !crate::seen::WORD == crate::seen::TEXT && document.items().kinds() != 0);
         let items = if has_items { document.items() } else { Document::default() };
         let column = |name: &str| {
             let of = |kind| Term::new(format!("{label}.{}", quoted(name)), kind);

@@ -516,12 +516,10 @@ impl<'a> Rewriter<'a> {
             other == Some(own) || own >= CODE_WIDTH && peer.quoted().is_some_and(|text| text.len() < own)
         });
         if !is_clear
-            && term.kind == Type::Text
-            && term.traits.is_inferred
-            && term.document.is_mostly_ordered()
+            && (term.kind == Type::Text || term.kind == Type::Any && term.document.is_prose())
+            && term.document.has_other_order(term.traits.is_inferred)
         {
-            let warning =
-                "a field of strings is ordered as text, so '10' is before '9': choose its type with CAST";
+            let warning = "a field of strings is ordered as text, although it has numbers or times: choose its type with CAST";
             self.warn(term.document.source(), warning);
         }
     }

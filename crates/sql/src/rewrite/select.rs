@@ -180,11 +180,10 @@ impl<'a> Rewriter<'a> {
         for SortedColumn { expr, order, nulls } in columns.unwrap_or_default() {
             let term = term(self, expr)?;
             self.note_sorted(&term);
-            // Words follow the numbers in both directions, so that the first value is that of `min` or `max`.
-            let unmixed =
-                term.unmixed().filter(|own| !own.kind.is_number() || *order == Some(SortOrder::Desc));
-            for key in unmixed.into_iter().chain([term.ordered()]) {
-                keys.push(format!("{}{}{}", key.sql, optional(order.as_ref()), optional(nulls.as_ref())));
+            for key in
+                term.words_last(*order == Some(SortOrder::Desc)).into_iter().chain([term.ordered().sql])
+            {
+                keys.push(format!("{key}{}{}", optional(order.as_ref()), optional(nulls.as_ref())));
             }
         }
         Ok(clause("ORDER BY", &keys))

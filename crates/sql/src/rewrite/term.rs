@@ -5,7 +5,7 @@ use super::document::Document;
 use crate::database::string;
 use crate::functions::number::parse_number;
 use crate::functions::time;
-use crate::seen::{FRACTION, FRACTION_TEXT, TEXT};
+use crate::seen::{FRACTION, FRACTION_TEXT, TEXT, WORD};
 use crate::wire::Json;
 use klamm_schema::value::time::{Kind, Temporal};
 
@@ -226,7 +226,7 @@ impl Term<'_> {
             kind if kind.is_number() => kind,
             _ if kinds & (FRACTION | FRACTION_TEXT) != 0 => Type::Real,
             Type::Numeral => Type::Integer,
-            Type::Text if kinds != 0 && kinds & TEXT == 0 => Type::Integer,
+            Type::Text if kinds != 0 && kinds & (TEXT | WORD) == 0 => Type::Integer,
             _ => Type::Number,
         };
         let skips_words = traits.is_inferred || traits.is_mixed || value.kind == Type::Any;
@@ -356,10 +356,21 @@ impl Term<'_> {
         let value = Some(self.scalar()).filter(|value| value.traits.is_mixed)?;
         match value.kind {
             Type::Time(time) => Some(value.timed("only_time", time, value.kind).ordered()),
-            Type::Numeral => Some(value.map("nullif(trim(", "), '')").ordered()),
+            Type::Numeral => Some(value.map("klamm_only_numeral(", ")").ordered()),
             Type::Integer | Type::Real => Some(value.map("klamm_only_number(", ")")),
             _ => None,
         }
+    }
+
+    /// For a mixed field, a sort key before [`Self::ordered`] that puts words last. Blanks among strings sort like NULL.
+    pub fn words_last(&self, is_descending: bool) -> Option<String> {
+        let own = self.unmixed()?;
+        if is_descending {
+            return Some(own.sql);
+        }
+        // SQLite already has numbers before texts.
+        (!own.kind.is_number())
+            .then(|| format!("iif({} IS NULL, klamm_unless_blank({}), '')", own.sql, self.scalar().sql))
     }
 
     /// SQLite would take any text for false.

@@ -4,7 +4,7 @@ use super::document::Document;
 use super::term::Traits;
 use super::{Result, Term, Type, refuse};
 use crate::columns::is_json;
-use crate::functions::is_word;
+use crate::functions::mixed::is_word;
 use crate::seen::INTEGER_TEXT;
 use klamm_schema::value::time::{Kind, Temporal};
 
@@ -120,6 +120,7 @@ fn times(
         time = super::term::TIMESTAMP;
     }
     if has_prose && are_compared && has_strict {
+        traits.is_mixed = true;
         each(terms, |term| if is_text(term) { term.timed("time", time, term.kind) } else { term.clone() });
     } else if has_prose {
         return Ok((

@@ -1,6 +1,7 @@
 //! Queries on records in memory. `integration/tests/it/sql.rs` reads them from a broker.
 
 mod deserializers;
+mod mixed;
 mod plain;
 mod types;
 

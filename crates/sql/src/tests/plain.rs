@@ -186,11 +186,11 @@ async fn a_field_has_one_type_for_all_operations() {
 }
 
 #[tokio::test]
-async fn a_word_is_null_only_where_a_number_or_a_time_is_needed() {
+async fn a_word_is_skipped_only_where_a_number_or_a_time_is_needed() {
     check(
         "select code from t where code not between 0 and 300 => 404; warning: 'timeout' is not a number
-        select code < 300, not code >= 300, code + 0 < 300 from t => 1|1|1 NULL|NULL|NULL 0|0|0; warning: 'timeout' is not a number
-        select id from t where not ended > date '2026-02-01' => 100; warning: is not a time
+        select code < 300, not code >= 300, code + 0 < 300 from t => 1|1|1 0|1|NULL 0|0|0; warning: 'timeout' is not a number
+        select id from t where not ended > date '2026-02-01' => 100 101 102; warning: is not a time
         select count(code) from t => 3; warning: count includes
         select count(code + 0) from t => 2; warning: 'timeout' is not a number
         select code, count(*) from t where code != 200 group by 1 => 404|1 timeout|1",

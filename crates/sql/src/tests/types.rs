@@ -160,7 +160,10 @@ async fn types_survive_unions_and_alternatives() {
         ("select count(*) from (select at from t intersect select at from j)", "1"),
         ("select count(*) from (select at from t intersect select iif(n > 0, at || '', null) from j)", "1"),
         ("select count(*) from (select at from t union all select s from j) where at like '2026%'", "2"),
-        ("select s from j where case when n is null then s else at end < '2026-01-01 08:00'", "a"),
+        (
+            "select s from j where case when n is null then s else at end < '2026-01-01 08:00'",
+            "a; warning: ordered as text",
+        ),
         (
             "select count(*) from j where substr(at, 1, 19) || ' UTC' between '2026-01' and '2026-01-01 08:00'",
             "1",

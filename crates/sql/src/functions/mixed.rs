@@ -1,0 +1,105 @@
+//! The rule for words and blanks in a field of numbers or times, whether those are JSON numbers or strings.
+//!
+//! A word is neither less nor greater than a value of the field's type. Calculations, `min` and `max` [`skip`] it, with a
+//! warning. It remains a value for equality, groups and `count`.
+
+use std::cmp::Ordering;
+
+use rusqlite::Result;
+use rusqlite::types::{FromSql, Value, ValueRef};
+
+use super::{Scalar, not_a, number, text, time, warn};
+
+/// How MySQL writes a missing date.
+const ZERO_DATE: &str = "0000-00-00";
+/// The result of a comparison with a word. Other results are -1, 0 and 1.
+const UNORDERED: i8 = 2;
+
+pub const SCALARS: &[(&str, i32, Scalar)] =
+    &[
+        ("klamm_order_numbers", 2, |call| order(numbers([call.get_raw(0), call.get_raw(1)]))),
+        ("klamm_order_instants", 2, |call| order(instants([call.get_raw(0), call.get_raw(1)]))),
+        ("klamm_order_lengths", 2, |call| order(Ok(lengths([call.get_raw(0), call.get_raw(1)])))),
+        ("klamm_order_any", 2, |call| order(any([call.get_raw(0), call.get_raw(1)]))),
+        ("klamm_only_numeral", 1, |call| {
+            if skips(call.get_raw(0), "a number") { Ok(Value::Null) } else { call.get(0) }
+        }),
+        ("klamm_unless_blank", 1, |call| {
+            if is_blank(&text(call.get_raw(0))) { Ok(Value::Null) } else { call.get(0) }
+        }),
+    ];
+
+pub fn is_blank(text: &str) -> bool {
+    text.trim_ascii_start().is_empty() || text.starts_with(ZERO_DATE)
+}
+
+/// True for a text such as `""` or `"n/a"`. One with digits may be a number or a time in an unknown format.
+pub fn is_word(text: &str) -> bool {
+    !text.bytes().any(|byte| byte.is_ascii_digit()) && !text.starts_with(['{', '[']) || is_blank(text)
+}
+
+/// Returns NULL, with a warning.
+pub(super) fn skip(text: &str, expected: &'static str) -> Value {
+    warn(expected, || {
+        format!(
+            "'{text:.80}' is not {expected}: calculations skip such values, and <, > and BETWEEN are false for them"
+        )
+    });
+    Value::Null
+}
+
+/// True for a word, with a warning.
+fn skips(value: ValueRef<'_>, expected: &'static str) -> bool {
+    value.as_str().ok().filter(|text| is_word(text)).map(|word| skip(word, expected)).is_some()
+}
+
+fn order(order: Result<Option<Ordering>>) -> Result<Value> {
+    Ok(order?.map_or(UNORDERED, |order| order as i8).into())
+}
+
+fn numbers(values: [ValueRef<'_>; 2]) -> Result<Option<Ordering>> {
+    let [one, other] = values.map(number::number);
+    let is_unread = |number: &Result<Value>| matches!(number, Err(_) | Ok(Value::Null));
+    if is_unread(&one) && skips(values[0], "a number") || is_unread(&other) && skips(values[1], "a number") {
+        return Ok(None);
+    }
+    // Strings can have more digits than a double.
+    if let [Ok(one), Ok(other)] = values.each_ref().map(ValueRef::as_str) {
+        return Ok(Some(number::collate(one, other)));
+    }
+    let real = |value: &Value| f64::column_result(value.into()).unwrap_or(f64::NAN);
+    Ok(match (one?, other?) {
+        (Value::Integer(one), Value::Integer(other)) => Some(one.cmp(&other)),
+        (one, other) => real(&one).partial_cmp(&real(&other)),
+    })
+}
+
+fn instants(values: [ValueRef<'_>; 2]) -> Result<Option<Ordering>> {
+    for value in values.into_iter().filter(|value| time::instant(&text(*value)).is_none()) {
+        if skips(value, "a time") {
+            return Ok(None);
+        } else if !value.as_str().is_ok_and(time::is_bound) {
+            return Err(not_a(value, "a time"));
+        }
+    }
+    Ok(Some(time::collate(&text(values[0]), &text(values[1]))))
+}
+
+/// For durations, or times of day.
+fn lengths([one, other]: [ValueRef<'_>; 2]) -> Option<Ordering> {
+    (!skips(one, "a time") && !skips(other, "a time"))
+        .then(|| time::collate_lengths(&text(one), &text(other)))
+}
+
+/// For values that have no common type.
+fn any(values: [ValueRef<'_>; 2]) -> Result<Option<Ordering>> {
+    match values.each_ref().map(ValueRef::as_str) {
+        [Ok(one), Ok(other)] if time::instant(one).or_else(|| time::instant(other)).is_some() => {
+            instants(values)
+        }
+        [Ok(one), Ok(other)] if !number::is_numeral(one) && !number::is_numeral(other) => {
+            Ok(Some(number::collate(one, other)))
+        }
+        _ => numbers(values),
+    }
+}

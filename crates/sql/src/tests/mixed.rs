@@ -1,0 +1,127 @@
+//! Words and blanks among numbers and times.
+
+use super::{Batches, difference, rows, run, values};
+
+/// A topic whose field `x` has these JSON values.
+fn field(all: &[&str]) -> Batches {
+    let records: Vec<_> = all.iter().map(|value| format!(r#"{{"x":{value}}}"#)).collect();
+    values(&records.iter().map(String::as_bytes).collect::<Vec<_>>())
+}
+
+#[tokio::test]
+async fn every_type_and_operation_has_the_same_rule() {
+    // The type, three ascending values, the first with an exponent, the second as a typed constant, and a calculation.
+    let kinds = [
+        ("real", ["9.5", "20.5", "100.5"], Some("95e-1"), "'20.5'", ("sum(x), avg(x)", "130.5|43.5")),
+        ("numeric text", ["9.5", "20.5", "100.5"], Some("95E-1"), "20.5", ("sum(x), avg(x)", "130.5|43.5")),
+        (
+            "date",
+            ["2026-01-01", "2026-01-02", "2026-01-06"],
+            None,
+            "date '2026-01-02'",
+            ("sum(x - date '2026-01-01')", "6"),
+        ),
+        (
+            "timestamp",
+            ["2026-01-01T12:00+05:00", "2026-01-01T08:00Z", "2026-01-01T09:00Z"],
+            None,
+            "timestamp '2026-01-01 08:00'",
+            ("sum(extract(hour from x))", "24"),
+        ),
+        ("duration", ["9s", "20s", "100s"], None, "interval '20' second", ("sum(x), avg(x)", "129s|43s")),
+    ];
+    let mut wrong = Vec::new();
+    for (kind, [plain, middle, high], exponent, typed, (calculation, result)) in kinds {
+        let is_number = kind == "real";
+        let variants = [None, Some(""), Some("n/a"), Some("-")].map(|word| (plain, word));
+        for (low, word) in variants.into_iter().chain(exponent.map(|low| (low, None))) {
+            let json = [middle, high, low]
+                .map(|value| if is_number { value.to_owned() } else { format!("{value:?}") });
+            let quoted = word.map(|word| format!("{word:?}"));
+            let topic = field(&quoted.iter().chain(&json).map(String::as_str).collect::<Vec<_>>());
+            let (low, bound) =
+                if is_number { (plain, middle.to_owned()) } else { (low, format!("'{middle}'")) };
+            let (words, last) =
+                (usize::from(word.is_some()), word.map(|word| format!(" {word}")).unwrap_or_default());
+            let ascending = if word == Some("") && !is_number {
+                format!(" {low} {middle} {high}")
+            } else {
+                format!("{low} {middle} {high}{last}")
+            };
+            let skipped = Some("calculations skip");
+            let mut cases = vec![
+                ("min(x), max(x) from t".to_owned(), format!("{low}|{high}"), skipped),
+                (format!("{calculation} from t"), result.to_owned(), skipped),
+                ("x from t order by x".to_owned(), ascending, skipped.filter(|_| !is_number)),
+                ("x from t order by x desc".to_owned(), format!("{high} {middle} {low}{last}"), skipped),
+                ("sum(x >= x) from t".to_owned(), "3".to_owned(), skipped),
+                ("count(distinct x) from t".to_owned(), (3 + words).to_string(), Some("count includes")),
+                (format!("sum(x = {bound}), sum(x != {bound}) from t"), format!("1|{}", 2 + words), None),
+            ];
+            for b in [&bound, typed] {
+                cases.extend([
+                    (format!("sum(x < {b}), sum(x <= {b}), sum({b} < x), sum(x >= {b}), sum(not x >= {b}) from t"), format!("1|2|1|2|{}", 1 + words), skipped),
+                    (format!("sum(x between {b} and {b}), sum(x not between {b} and {b}) from t"), "1|2".to_owned(), skipped),
+                ]);
+            }
+            for (query, expected, warning) in cases {
+                let table = run(&format!("select {query}"), topic.clone()).await;
+                let all = table.inputs.iter().flat_map(|input| input.warnings());
+                let warnings: String = all.filter(|text| !text.contains("ordered as numbers")).collect();
+                let actual = rows(&table).join(" ");
+                if actual != expected
+                    || !word.and(warning).map_or(warnings.is_empty(), |part| warnings.contains(part))
+                {
+                    wrong.push(format!(
+                        "{kind}, {low}, {word:?}: {query}: {actual} for {expected}; {warnings}"
+                    ));
+                }
+            }
+            let described = format!("x|{kind}{}|values", word.map_or("", |_| ", mixed"));
+            if !rows(&run("describe t", topic).await).contains(&described) {
+                wrong.push(format!("{low}, {word:?}: not {described}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// Each line has the values of `x`, the columns of a query, and what [`difference`] expects.
+async fn check(cases: &str) {
+    let mut wrong = Vec::new();
+    for line in cases.lines() {
+        let parts: Vec<_> = line.split(" => ").collect();
+        let topic = field(&parts[0].split_whitespace().collect::<Vec<_>>());
+        wrong.extend(difference(&format!("select {} from t", parts[1]), topic, parts[2]).await);
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[tokio::test]
+async fn only_prose_and_unknown_formats_make_a_field_text() {
+    check(
+        r#""Dune" "1984" "Emma" => min(x), max(x) => 1984|Emma
+        "Dune" 1984 "Emma" => min(x), max(x), sum(x > 'E'), sum(x = 1984) => 1984|Emma|1|1; warning: ordered as text
+        "Dune" "9.5" "Emma" => max(x) => Emma; warning: ordered as text
+        "Dune" "9s" "Emma" => max(x) => Emma; warning: ordered as text
+        "Dune" "2026-01-01" "Emma" => max(x) => Emma; warning: ordered as text
+        "Dune" "2026-01-01" "Emma" => sum(x > date '2025-01-01') => 1; warning: is not a time
+        "2026-01-01" "2026-01-02" "3/1/2020" => max(x) => 3/1/2020; warning: ordered as text
+        "9.5" "10.5" "1e5" => max(x) => 9.5; warning: ordered as text
+        "n/a" "n/a" "2026-01-01" => max(x), sum(x > '2026-06') => 2026-01-01|0; warning: is not a time
+        "n/a" "2026-01-01" => sum(x < 'a'), sum(x > 'a') => 1|1; warning: compared as text
+        "0000-00-00" "2026-01-01" => sum(x > '0000-00-00') => 1"#,
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn the_unit_of_a_time_is_checked_in_strings_and_mixed_fields() {
+    check(
+        r#""1767225600000" => sum(x = unixepoch('2026-01-01')) => 0; warning: another unit
+        1767225600000 "" => sum(x = unixepoch('2026-01-01')) => 0; warning: another unit
+        1767225600000 "" => sum(x > unixepoch('2030-01-01')) => 1; warning: another unit
+        1767225600000 => x > cast(unixepoch('2099-01-01') as numeric) => 1; warning: another unit"#,
+    )
+    .await;
+}
