@@ -313,7 +313,7 @@ impl fmt::Display for Report {
             let (count, names) = (behind.len(), ShortList(behind));
             writeln!(
                 f,
-                "- {count} partition(s) were not in sync on this node and lack the latest records: {names};"
+                "- {count} partition(s) lack any records that were written after this node stopped or left the ISR: {names};"
             )?;
         }
         if !empty.is_empty() {
