@@ -16,6 +16,7 @@ use crate::outcome::Backed;
 use crate::pace::Pace;
 use crate::repair::{Logs, PartitionKey, Repairs};
 use crate::report::Restored;
+use crate::retention::FirstSegments;
 use crate::tiered::{Tiered, find_logs};
 use klamm_base::types::{LeaderEpoch, Offset, TimestampMs, TopicPartition, parse_kafka_id};
 use klamm_log::{LogManager, Reason, TierState};
@@ -31,6 +32,7 @@ pub(crate) struct Extension {
     pub taken_ms: TimestampMs,
     /// Partitions whose logs are those of the bucket.
     pub tiered: BTreeMap<PartitionKey, Tiered>,
+    pub oldest: FirstSegments,
     /// Problems of the tiered partitions that stay as in the backup.
     pub notes: BTreeMap<PartitionKey, String>,
     /// Tiered topics that were deleted and created again after the backup, and replace the backup's.
@@ -109,12 +111,14 @@ pub(crate) fn replace_logs_from_tier(
     let mut extension =
         Extension { taken_ms: remote.state.taken_ms, replaced, empty, unknown, ..Extension::default() };
     for (key, mut tiered) in found {
+        let name = format!("{}-{}", tiered.topic, key.1);
         let is_kept = kept.iter().any(|name| **name == *tiered.topic);
         if let Some(log) = logs.get(&key) {
             let (state, start) = (log.tier_state(), tiered.start.log_start);
             let choice = choose(&state, &tiered);
             if choice != Choice::Bucket || is_kept {
                 log.expire_before(deleted_end(choice, &state, &tiered), state.generation);
+                extension.oldest.extend(tiered.oldest_of_backup.map(|oldest| (name, oldest)));
                 extension.notes.extend(
                     note(choice, &state, &tiered).map(|note| (key, format!("{}: {note}", log.name()))),
                 );
@@ -135,6 +139,7 @@ pub(crate) fn replace_logs_from_tier(
             log.restart_after_remote(&tiered.start)?;
             logs.insert(key, log);
         }
+        extension.oldest.extend(tiered.oldest.map(|oldest| (name, oldest)));
         extension.tiered.insert(key, tiered);
     }
     backed.iter_mut().for_each(|backed| extension.amend(image, logs, &mut backed.partitions));

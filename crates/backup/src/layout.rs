@@ -15,8 +15,11 @@ pub(crate) const DYNAMIC_TLS: &str = "dynamic-tls.json";
 pub(crate) const OPTIONAL: [&str; 2] = [DYNAMIC_TLS, "imported-directories"];
 /// Marks a directory that was restored as the only voter, until its first start.
 pub(crate) const SINGLE_VOTER: &str = "restored-as-single-voter";
+/// Ages of the restored records, until the first start.
+pub(crate) const AGES: &str = "restored-ages.json";
 /// All entries of a restored directory but `meta.properties`.
-pub(crate) const ENTRIES: [&str; 6] = [STORE, SNAPSHOTS, LAST_COMMIT, OPTIONAL[0], OPTIONAL[1], SINGLE_VOTER];
+pub(crate) const ENTRIES: [&str; 7] =
+    [STORE, SNAPSHOTS, LAST_COMMIT, OPTIONAL[0], OPTIONAL[1], SINGLE_VOTER, AGES];
 
 /// True for a file name without special characters.
 pub(crate) fn is_plain(name: &str) -> bool {

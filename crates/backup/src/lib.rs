@@ -68,3 +68,4 @@ pub use checkpoints::Checkpoints;
 pub use command::{COMMANDS, RestoreSources};
 pub use error::BackupError;
 pub use founding::{Member, complete_restore};
+pub use retention::Hold;

@@ -54,7 +54,7 @@ impl Offloaded {
     }
 
     /// Returns the intact ones of a partition's segments that have some of these records.
-    fn segments(&self, found: &[Found]) -> Vec<Segment> {
+    pub fn segments(&self, found: &[Found]) -> Vec<Segment> {
         let intact = found.iter().filter(|one| one.is_intact()).map(|one| &one.segment);
         intact
             .filter(|one| one.end > self.offsets.start && one.matches(&self.epochs, Offset::MAX))

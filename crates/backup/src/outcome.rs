@@ -41,22 +41,14 @@ pub(crate) struct Backed {
     pub newer: Vec<String>,
 }
 
-/// Settings that a restore gives the new cluster.
-#[derive(Debug)]
-pub(crate) struct Stored {
-    /// Defaults for topics that the original had in its configuration.
-    pub defaults: BTreeMap<String, String>,
-    /// Number of topics whose retention is on hold.
-    pub held_topics: usize,
-}
-
 /// Result of a restore, or of its dry run.
 #[derive(Debug)]
 pub(crate) struct Outcome {
     pub backed: Option<Backed>,
     extension: Option<Extension>,
     repairs: Repairs,
-    stored: Stored,
+    /// Defaults for topics that the original had in its configuration.
+    defaults: BTreeMap<String, String>,
     warnings: Vec<&'static str>,
     /// Number of partitions of the topic of tiered storage, unless it is the default.
     remote_partitions: Option<i32>,
@@ -78,7 +70,7 @@ impl Outcome {
         backed: Option<Backed>,
         extension: Option<Extension>,
         repairs: Repairs,
-        stored: Stored,
+        defaults: BTreeMap<String, String>,
         identity: Identity,
         is_dry_run: bool,
     ) -> Self {
@@ -102,7 +94,7 @@ impl Outcome {
             backed,
             extension,
             repairs,
-            stored,
+            defaults,
             identity,
             is_dry_run,
         }
@@ -114,14 +106,14 @@ impl Outcome {
             .iter()
             .try_for_each(|extension| print_bucket(output, extension, self.backed.is_some()))?;
         write!(output, "{}", self.repairs)?;
-        let pairs = join(self.stored.defaults.iter().map(|(name, value)| format!("{name}={value}")), ", ");
+        let pairs = join(self.defaults.iter().map(|(name, value)| format!("{name}={value}")), ", ");
         if !pairs.is_empty() {
             writeln!(
                 output,
                 "The original's defaults for topics apply until a node's configuration sets them: {pairs}."
             )?;
         }
-        retention::report(output, self.stored.held_topics)?;
+        retention::report(output)?;
         self.warnings.iter().try_for_each(|warning| writeln!(output, "{warning}"))?;
         if self.is_dry_run {
             return writeln!(output, "Dry run: nothing was changed.");

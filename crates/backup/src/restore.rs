@@ -13,7 +13,7 @@ use crate::error::{Result, failed};
 use crate::founding::{self, Identity, Member};
 use crate::manifest::{Manifest, id_at, node_directory};
 use crate::offloaded::{Access, Tier};
-use crate::outcome::{Backed, Outcome, Stored};
+use crate::outcome::{Backed, Outcome};
 use crate::pace::Pace;
 use crate::repair::{Logs, Repairs, Reset};
 use crate::repository::Repository;
@@ -122,10 +122,9 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
     let config = order.member.map(|member| member.config.clone()).unwrap_or_default();
     let defaults = backed.as_ref().map(|backed| &backed.manifest.nodes[0].topic_defaults);
     let defaults = defaults.or(remote.as_ref().map(|remote| &remote.defaults)).cloned().unwrap_or_default();
-    let stored = Stored {
-        defaults: defaults::restore(&mut image, &defaults, &config)?,
-        held_topics: retention::hold(&mut image)?,
-    };
+    let defaults = defaults::restore(&mut image, &defaults, &config)?;
+    let ages = extension.as_ref().map(|one| one.oldest.clone()).unwrap_or_default();
+    let hold = retention::Hold::all(&mut image, (&logs, &repairs), ages, now_ms)?;
 
     if let Some(target) = target {
         let ends = logs.iter().map(|(key, log)| (*key, log.offsets().log_end)).collect();
@@ -134,11 +133,12 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
         drop((logs, opened));
         founding::found(store, &identity, &image, &repairs)?;
         founding::verify(target.staging(), &ends)?;
+        hold.write(target.staging())?;
         pace.check()?;
         remote.iter().try_for_each(|remote| remote.take_over(&identity.cluster_id, &image))?;
         target.finish(pace)?;
     }
-    Ok(Outcome::new(&image, backed, extension, repairs, stored, identity, is_dry_run))
+    Ok(Outcome::new(&image, backed, extension, repairs, defaults, identity, is_dry_run))
 }
 
 /// Returns a backup with its largest node first, as the others' logs are copied twice.

@@ -1,38 +1,176 @@
-//! Suspends retention for every restored topic, until an operator releases it.
+//! Keeps retention from deleting restored records at once.
 //!
-//! What retention would delete depends on the time of each start, and on the configuration of every node that joins. A
-//! restore knows neither, so it holds everything.
+//! A restore knows neither when its node starts nor with which configuration, so it holds every topic. The first start that
+//! completes releases those in which nothing has expired. Any failure on the way leaves the hold in place.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
+use std::path::Path;
 
-use crate::error::Result;
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Result, at};
 use crate::founding::set_for_cluster;
-use klamm_config::dynamic::{RELEASE_RETENTION, RETENTION_HOLD};
-use klamm_metadata::Image;
+use crate::layout::{self, AGES};
+use crate::repair::{Logs, Repairs};
+use klamm_base::process::private;
+use klamm_base::types::TimestampMs;
+use klamm_config::dynamic::{RELEASE_RETENTION, RETENTION_HOLD, is_restored};
+use klamm_config::{BrokerConfig, TopicConfig};
+use klamm_log::{LogManager, TierState};
 use klamm_metadata::image::may_be_tiered;
+use klamm_metadata::{ConfigResource, Image};
 
 /// A longer list does not fit into a metadata record, and becomes `*`.
 const LIST_BYTES_MAX: usize = 32_000;
 
-/// Holds all topics but the cluster's own, and returns their number.
-pub(crate) fn hold(image: &mut Image) -> Result<usize> {
-    let names: Vec<_> =
-        image.topics.iter().map(|topic| &*topic.name).filter(|name| may_be_tiered(name)).collect();
-    let (count, list) = (names.len(), names.join(","));
-    if count > 0 {
-        set_for_cluster(image, RETENTION_HOLD, Some(if list.len() > LIST_BYTES_MAX { "*" } else { &list }))?;
-    }
-    Ok(count)
+/// First segment of a partition.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Oldest {
+    /// Its largest timestamp.
+    pub timestamp_ms: TimestampMs,
+    /// Size of the other segments; `None` if they are no newer than the configuration, whose limit they have met.
+    pub later_bytes: Option<u64>,
 }
 
-/// Reports the hold of this many topics, if there are any.
-pub(crate) fn report(output: &mut (dyn Write + Send), count: usize) -> io::Result<()> {
-    if count == 0 {
-        return Ok(());
+impl Oldest {
+    fn of(state: &TierState) -> Option<Self> {
+        // The age of records in tiered storage is unknown here.
+        if state.local_start > state.offsets.log_start {
+            return Some(Self { timestamp_ms: TimestampMs::MIN, later_bytes: None });
+        }
+        let mut segments = state.segments.iter().filter(|one| one.bytes > 0 && one.end > state.local_start);
+        let timestamp_ms = segments.next()?.largest_timestamp;
+        Some(Self { timestamp_ms, later_bytes: Some(segments.map(|one| one.bytes).sum()) })
     }
+
+    fn is_expired(self, config: &TopicConfig, now_ms: TimestampMs) -> bool {
+        let sizes = self.later_bytes.zip(u64::try_from(config.retention_bytes).ok());
+        let is_old =
+            config.retention_ms >= 0 && now_ms.saturating_sub(self.timestamp_ms) > config.retention_ms;
+        config.deletes() && (is_old || sizes.is_some_and(|(bytes, limit)| bytes >= limit))
+    }
+}
+
+/// Of the logs that begin in tiered storage, by their names.
+pub(crate) type FirstSegments = BTreeMap<String, Oldest>;
+
+/// What a restore records for the first start of its node.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Hold {
+    restored_ms: TimestampMs,
+    /// Value of the key as the restore set it.
+    list: Option<String>,
+    remote: FirstSegments,
+    /// Topics that the backup held already, and those with tombstones that a group has yet to read. The expiry of those has
+    /// kept running in the backup.
+    kept: BTreeSet<String>,
+}
+
+fn stored_list(image: &Image) -> Option<&String> {
+    image.config(&ConfigResource::cluster())?.get(RETENTION_HOLD)
+}
+
+fn list_of<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
+    let list = klamm_command::join(names.filter(|name| may_be_tiered(name)), ",");
+    (!list.is_empty()).then(|| if list.len() > LIST_BYTES_MAX { "*".to_owned() } else { list })
+}
+
+impl Hold {
+    /// Holds all topics but the cluster's own.
+    pub(crate) fn all(
+        image: &mut Image,
+        (logs, repairs): (&Logs, &Repairs),
+        remote: FirstSegments,
+        now_ms: TimestampMs,
+    ) -> Result<Self> {
+        let earlier = stored_list(image).into_iter().flat_map(|list| list.split(','));
+        let mut kept: BTreeSet<_> = earlier.map(|name| name.trim().to_owned()).collect();
+        for ((_, topic, number), offset) in &repairs.committed {
+            let log = image.topics.get(topic).and_then(|topic| logs.get(&(topic.id, *number)));
+            if log.is_some_and(|log| log.cleaned_to() > Some(*offset)) {
+                kept.insert(topic.to_string());
+            }
+        }
+        let list = list_of(image.topics.iter().map(|topic| &*topic.name));
+        set_for_cluster(image, RETENTION_HOLD, list.as_deref())?;
+        Ok(Self { restored_ms: now_ms, list, remote, kept })
+    }
+
+    pub(crate) fn write(&self, data: &Path) -> Result<()> {
+        private::replace_file(&data.join(AGES), serde_json::json!(self).to_string().as_bytes())
+            .map_err(at(data))
+    }
+
+    /// Returns the hold of a restored directory, unless a start or an administrator has changed it.
+    pub fn pending(data: &Path, image: &Image) -> Option<Self> {
+        let hold: Self = serde_json::from_slice(&std::fs::read(data.join(AGES)).ok()?).ok()?;
+        (hold.list.as_ref() == stored_list(image)).then_some(hold)
+    }
+
+    /// Leaves the rest of the hold to the administrator.
+    pub fn finish(data: &Path) {
+        // After a failure, the next start tries again.
+        let _ = layout::remove(&data.join(AGES));
+    }
+
+    /// Returns the list of the topics in which the first check of retention would delete something.
+    pub fn needed(
+        &self,
+        image: &Image,
+        logs: &LogManager,
+        config: &BrokerConfig,
+        now_ms: TimestampMs,
+    ) -> Option<String> {
+        // The restore has renewed the committed offsets. Consumers get at least half of their retention time to return.
+        let is_late = now_ms - self.restored_ms > i64::from(config.offsets_retention_minutes) * 60_000 / 2;
+        if is_late || self.kept.contains("*") {
+            return self.list.clone();
+        }
+        let (none, check_ms) = (BTreeMap::new(), now_ms.saturating_add(config.log_initial_task_delay_ms));
+        let stored = |resource: ConfigResource| image.config(&resource).map_or(&none, |values| &**values);
+        // A restored default yields to the file of a node that joins, and Kafka's sample file spells out Kafka's default.
+        let stock =
+            is_restored(stored(ConfigResource::cluster()), "log.retention.ms").then(BrokerConfig::default);
+        let needed = image.topics.iter().filter(|topic| {
+            let own = stored(ConfigResource::topic(&*topic.name));
+            let configs: Vec<_> =
+                stock.iter().chain([config]).map(|broker| TopicConfig::resolve(own, broker)).collect();
+            let expires = |number| {
+                let Some(log) = logs.get(topic.id, number) else { return true };
+                let first = self
+                    .remote
+                    .get(&format!("{}-{number}", topic.name))
+                    .copied()
+                    .or_else(|| Oldest::of(&log.tier_state()));
+                first.is_some_and(|first| configs.iter().any(|config| first.is_expired(config, check_ms)))
+            };
+            self.kept.contains(&*topic.name) || topic.partitions().any(|(number, _)| expires(number))
+        });
+        let held: BTreeSet<_> = config.held_topics().collect();
+        list_of(needed.map(|topic| &*topic.name).filter(|name| held.contains(name) || held.contains("*")))
+    }
+}
+
+pub(crate) fn report(output: &mut (dyn Write + Send)) -> io::Result<()> {
     writeln!(
         output,
-        "Retention is on hold for the {count} restored topic(s), so they grow until you release it.\n\
-         Once all nodes run, the retention settings are right and the consumers have caught up, run `{RELEASE_RETENTION}`."
+        "Topics with records beyond their retention stay on hold after the start, and `klamm doctor` names them.\n\
+         Raise their retention if you need those records. Then release the hold with `{RELEASE_RETENTION}`."
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_segment_expires_by_age_or_by_size() {
+        let is_expired = |retention_ms, retention_bytes| {
+            let config = TopicConfig { retention_ms, retention_bytes, ..TopicConfig::default() };
+            Oldest { timestamp_ms: 100, later_bytes: Some(50) }.is_expired(&config, 110)
+        };
+        assert!(is_expired(9, -1) && is_expired(-1, 50));
+        assert!(!is_expired(10, 51) && !is_expired(-1, -1));
+    }
 }

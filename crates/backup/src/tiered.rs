@@ -10,14 +10,15 @@ use crate::error::Result;
 use crate::offloaded::Offloaded;
 use crate::pace::Pace;
 use crate::repair::{Logs, PartitionKey};
+use crate::retention::Oldest;
 use klamm_base::types::{LeaderEpoch, Offset, TimestampMs, TopicIdPartition, kafka_id};
 use klamm_log::RemoteStart;
 use klamm_metadata::Image;
-use klamm_remote::RemoteError;
 use klamm_remote::bucket::{Bucket, Found};
 use klamm_remote::lineage::{self, History};
 use klamm_remote::segment::Segment;
 use klamm_remote::snapshot::State;
+use klamm_remote::{RemoteError, plan, view};
 
 /// Restored log of a tiered partition.
 #[derive(Debug, Default)]
@@ -28,10 +29,12 @@ pub(crate) struct Tiered {
     pub lost: Vec<String>,
     /// Offsets within the log whose objects are missing or incomplete.
     pub missing: Vec<Range<Offset>>,
+    pub oldest: Option<Oldest>,
     /// False if the last segment may be another cluster's.
     pub is_confirmed: bool,
-    /// Of the backup's log: the offsets that are neither in it nor in the bucket.
+    /// Of the backup's log: the offsets that are neither in it nor in the bucket, and its first remote segment.
     pub lacking: Vec<Range<Offset>>,
+    pub oldest_of_backup: Option<Oldest>,
 }
 
 /// Logs of the tiered partitions, and the topics of the segments that are left over.
@@ -89,11 +92,15 @@ pub(crate) fn find_logs(
                 }
                 (_, None) => {}
             }
-            let lacking =
-                log.and_then(|log| Offloaded::of(log)).map(|log| log.missing(&found)).unwrap_or_default();
+            let of_backup = log.and_then(|log| Offloaded::of(log)).map(|log| {
+                let segments = log.segments(&found);
+                let start = segments.iter().map(|one| one.start).min().unwrap_or(0).max(log.offsets.start);
+                (log.missing(&found), oldest(segments, start..log.offsets.end))
+            });
+            let (lacking, oldest_of_backup) = of_backup.unwrap_or_default();
             let finding = find_log(bucket, &topic.name, found, log_start, history, backup_ms.is_some());
             let tiered = runtime.block_on(finding).map_err(with_remedy)?;
-            logs.insert((topic.id, number), Tiered { lacking, ..tiered });
+            logs.insert((topic.id, number), Tiered { lacking, oldest_of_backup, ..tiered });
         }
     }
     Ok((
@@ -163,6 +170,7 @@ async fn find_log(
     Ok(Tiered {
         topic: Arc::clone(topic),
         lost: describe(&known, &start, &missing, deleted_end, &left_out),
+        oldest: oldest(segments(&own, |_| true), start.log_start..start.log_end),
         is_confirmed: newest.is_none_or(|newest| history.confirms(newest)),
         missing,
         start,
@@ -210,6 +218,16 @@ fn describe(
         format!("segments from {first} to {} of another cluster or replaced by an unclean election", end - 1)
     });
     before.into_iter().chain(missing).chain(after).chain(replaced).collect()
+}
+
+fn oldest(mut segments: Vec<Segment>, offsets: Range<Offset>) -> Option<Oldest> {
+    segments.sort_by_key(|one| one.end);
+    let sized = plan::sized(view::chain(segments.iter(), offsets.start));
+    let has_gaps = !lineage::gaps(&segments, offsets).is_empty();
+    let (first, later) = sized.split_first()?;
+    // The objects of a gap have an unknown size, and may be put back.
+    let later_bytes = Some(if has_gaps { u64::MAX } else { later.iter().map(|one| one.bytes).sum() });
+    Some(Oldest { timestamp_ms: first.largest_timestamp, later_bytes })
 }
 
 /// Returns the epochs of the latest leader that was elected cleanly after the snapshot, and whose clock is behind.

@@ -165,10 +165,7 @@ impl Startup {
             broker.shutdown().await;
             return Err(error);
         }
-        if broker.handles.metadata.broker_config().held_topics().next().is_some() {
-            let release = klamm_config::dynamic::RELEASE_RETENTION;
-            klamm_base::warn!(release, "retention is on hold, so restored topics grow");
-        }
+        Box::pin(backup::review_hold(&broker.handles, &broker.data)).await;
         broker.progress.set_started();
         broker.started_in = began.elapsed();
         Ok(broker)

@@ -49,6 +49,12 @@ impl Partition {
         held.contains(&**self.topic()) || held.contains("*")
     }
 
+    /// Offset up to which the log has been compacted.
+    #[doc(hidden)]
+    pub fn cleaned_to(&self) -> Option<Offset> {
+        self.inner.lock().cleaned_to
+    }
+
     /// Copies the records from an offset on, unless that is done. Every truncation does so itself; a caller that
     /// truncates under a lock calls this before. Blocks.
     ///

@@ -172,7 +172,7 @@ pub fn is_abandoned(segment: &Segment, node: NodeId, now_ms: TimestampMs) -> boo
 
 /// Sizes a chain of segments for retention. Each byte counts once, so an overlap is taken off in
 /// proportion.
-fn sized<'a>(segments: impl Iterator<Item = &'a Segment>) -> Vec<LocalSegment> {
+pub fn sized<'a>(segments: impl Iterator<Item = &'a Segment>) -> Vec<LocalSegment> {
     let mut covered = Offset::MIN;
     let sized = |segment: &Segment| {
         let start = segment.start.max(std::mem::replace(&mut covered, segment.end));

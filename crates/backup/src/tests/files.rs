@@ -99,10 +99,7 @@ fn alter(running: &Running, node: &Node, key: &str, op: ConfigOp) {
 fn expired_records_are_held_until_they_are_released() {
     let running = Running::new();
     let report = report_of(&running);
-    assert!(
-        report.contains("on hold for the 1 restored topic(s)") && report.contains(RELEASE_RETENTION),
-        "{report}"
-    );
+    assert!(report.contains("stay on hold") && report.contains(RELEASE_RETENTION), "{report}");
     let node = running.runtime.block_on(Node::start(&running.path("restored")));
     let left = || {
         node.logs.apply_retention_at(i64::MAX / 2);
@@ -124,6 +121,29 @@ fn the_hold_depends_on_neither_the_configuration_nor_the_time_of_a_start() {
     assert_eq!(values(&node.logs.get(running.log.topic_id(), 0).unwrap()).len(), 2);
     let later = running.runtime.block_on(node.create("later", 1));
     assert!(!node.logs.get(later, 0).unwrap().is_held());
+}
+
+#[test]
+fn the_first_start_releases_only_topics_in_which_nothing_has_expired() {
+    const DAY_MS: i64 = 86_400_000;
+    let running = Running::with(&[("log.retention.hours", "-1")]);
+    report_of(&running);
+    let data = running.path("restored");
+    let node = running.runtime.block_on(Node::start(&data));
+    let needed = |now_ms| {
+        let (image, config) = (node.metadata.image(), node.metadata.broker_config());
+        crate::Hold::pending(&data, &image).unwrap().needed(&image, &node.logs, &config, now_ms)
+    };
+    let held = Some(TOPIC.to_owned());
+    assert_eq!(needed(6 * DAY_MS), None);
+    assert_eq!(needed(8 * DAY_MS), held, "only a restored default protects the records");
+    alter(&running, &node, "log.retention.ms", ConfigOp::Set(DAY_MS.to_string()));
+    assert_eq!((needed(DAY_MS / 2), needed(2 * DAY_MS)), (None, held.clone()));
+    alter(&running, &node, "log.retention.ms", ConfigOp::Set("-1".to_owned()));
+    let now_ms = klamm_base::clock::Clock::system().now_ms();
+    assert_eq!((needed(now_ms), needed(now_ms + 4 * DAY_MS)), (None, held), "offsets would expire soon");
+    alter(&running, &node, RETENTION_HOLD, ConfigOp::Set("*".to_owned()));
+    assert!(crate::Hold::pending(&data, &node.metadata.image()).is_none(), "the administrator has decided");
 }
 
 #[test]
