@@ -2,17 +2,20 @@
 
 use std::fmt::Write as _;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use integration::binary;
 use integration::cluster::client::Routes;
 use integration::cluster::work::Finish;
 use integration::cluster::{Cluster, Kind, Layout, Voters};
 use integration::load::{Identity, Shape, produce};
+
+use crate::compare::report::Circumstances;
 
 /// Response timeout of the measured client, after which it looks up the leader again.
 const ANSWER: Duration = Duration::from_millis(200);
@@ -243,15 +246,18 @@ pub fn recovery(options: &RecoveryOptions) -> io::Result<String> {
         1 => "One round".to_owned(),
         count => format!("Median of {count} rounds (minimum–maximum)"),
     };
+    let machine =
+        Circumstances::of(&binary(), None, &std::env::temp_dir(), Path::new(".")).without_kafka().list();
     let mut text = format!(
         "# Failover time\n\n\
          Written by `make bench-recovery`: three nodes on one machine, each broker and controller, a topic with three replicas and\n\
          `min.insync.replicas=2`, and a client that produces one record at a time with `acks=all`. After an error or a {} ms timeout, it\n\
          refreshes its metadata from a node that has not failed. The topic of the fourth row has two replicas, and its creation a 15 s timeout.\n\
          {rounds}.\n\n\
-         The brokers run one after the other, without a check for other load. Apache Kafka has a 400 MB heap, the serial garbage collector and no\n\
+         The brokers run one after the other, without a check for other load. Apache Kafka 4.4.0 has a 400 MB heap, the serial garbage collector and no\n\
          warm-up. In the first two rows, the leader is not the active controller. klamm detects a killed process early only while its host is up and\n\
          refuses connections; the loss of a machine is like the SIGSTOP row.\n\n\
+         {machine}\n\
          With the default timeouts, {}:\n",
         ANSWER.as_millis(),
         "`broker.session.timeout.ms=9000` and `controller.quorum.fetch.timeout.ms=2000`"

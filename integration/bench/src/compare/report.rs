@@ -50,15 +50,21 @@ impl Circumstances {
     /// Reads the properties of the machine before the run.
     #[must_use]
     pub fn at_start(setup: &Setup, root: &Path) -> Self {
+        Self::of(&setup.klamm, setup.dynamic.as_deref(), &setup.scratch, root)
+    }
+
+    /// Like [`Self::at_start`], for a benchmark without a [`Setup`].
+    #[must_use]
+    pub fn of(klamm: &Path, dynamic: Option<&Path>, scratch: &Path, root: &Path) -> Self {
         let root = root.to_string_lossy();
-        let scratch = setup.scratch.to_string_lossy();
+        let scratch = scratch.to_string_lossy();
         let commit = said("git", &["-C", &root, "log", "-1", "--format=%h"]);
         let changed =
             if said("git", &["-C", &root, "status", "--porcelain"]).is_empty() { "" } else { " (dirty)" };
         let cores = std::thread::available_parallelism().map_or(0, usize::from);
         let disk = said("sh", &["-c", &format!("df --output=fstype,source '{scratch}' | tail -1")]);
         let version = |binary: &Path| said(&binary.to_string_lossy(), &["--version"]);
-        let dynamic = setup.dynamic.as_deref().map(|binary| format!("; `slow-disk`: {}", version(binary)));
+        let dynamic = dynamic.map(|binary| format!("; `slow-disk`: {}", version(binary)));
         Self {
             lines: vec![
                 ("date", said("date", &["-u", "+%F %H:%M UTC"])),
@@ -78,7 +84,7 @@ impl Circumstances {
                     "klamm",
                     format!(
                         "{}, commit {commit}{changed}{}",
-                        version(&setup.klamm), dynamic.unwrap_or_default()
+                        version(klamm), dynamic.unwrap_or_default()
                     ),
                 ),
                 (
