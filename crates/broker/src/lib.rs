@@ -16,6 +16,7 @@ mod remote;
 mod settings;
 mod startup;
 mod topics;
+mod write_buffer;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

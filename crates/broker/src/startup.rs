@@ -14,8 +14,10 @@ use crate::listeners::{self, Bound};
 use crate::node::HttpSecurity;
 use crate::{
     Broker, DataDirectory, RegistryListener, Settings, backup, console, founding, join, remote, topics,
+    write_buffer,
 };
 use klamm_base::clock::{Clock, StoryClock};
+use klamm_base::platform::memory_limit;
 use klamm_base::process::temporary::Temporary;
 use klamm_config::BrokerConfig;
 use klamm_config::meta_properties::StoreOptions;
@@ -33,7 +35,7 @@ use klamm_server::node::security::certificates::Certificates;
 use klamm_server::node::security::grants::{self, Grants};
 use klamm_server::node::security::{outbound, reload};
 use klamm_server::node::{BrokerHandles, Service, StartError, upkeep};
-use klamm_storage::{Memory, Store};
+use klamm_storage::{Durability, Memory, Store};
 
 /// Everything that a broker starts with: `Startup { seed, ..Startup::new(settings) }.start().await`.
 pub struct Startup {
@@ -180,6 +182,7 @@ impl Startup {
         let Prepared { settings, is_new, voters, listeners, admin, certificates, console } = prepared;
         let remote = remote::Prepared::new(&settings.config, self.faults.is_some())?;
         let config = Arc::new(settings.config);
+        let buffer_bytes = write_buffer::bytes(config.number(write_buffer::KEY), memory_limit())?;
         let (data, temporary) = match settings.data {
             DataDirectory::Kept(path) => (path, None),
             DataDirectory::Temporary(parent) => {
@@ -201,9 +204,9 @@ impl Startup {
             certificates,
             start_backups: backup::start,
         };
-        let open = if temporary.is_some() { Store::open_temporary } else { Store::open_in };
+        let durability = if temporary.is_some() { Durability::Process } else { Durability::Disk };
         let is_lasting = temporary.is_none() && self.memory.is_none();
-        let store = open(&data, &options, self.memory.take())?;
+        let store = Store::open_buffered(&data, &options, self.memory.take(), durability, buffer_bytes)?;
         let remote = remote.map(|remote| remote.open(&environment.clock)).transpose()?;
         let address = endpoints.address.clone();
         let handles = components::open(store, &config, endpoints, environment).await?;

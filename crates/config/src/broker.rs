@@ -260,6 +260,7 @@ config_keys! {
     "klamm.log.preserve.ms": i64 = "259200000", ClusterWide, Between(0, 518_400_000), "Time in milliseconds for which stray logs and copies of truncated records are kept, and in a cluster with backups also deleted segments in tiered storage.";
     "klamm.retention.hold.topics": Vec<String> = "", ClusterWide, Any, "Topics whose records, tombstones and committed offsets do not expire, or `*` for all. `klamm restore` lists the topics that it restores.";
     "klamm.log.scrub.interval.ms": i64 = "86400000", ReadOnly, AtLeast(0), "Pause in milliseconds between two background passes that verify the checksums of all records; 0 disables them.";
+    "klamm.log.write.buffer.bytes": Option<i64> = null, ReadOnly, Between(50_331_648, 2_147_483_648), "Memory that writes to a disk may take while they await a flush, in steps of 16 MiB. The default is an eighth of the memory of the container or machine, between 48 and 128 MiB.";
     "klamm.remote.snapshot.interval.ms": i64 = "60000", ReadOnly, AtLeast(0), "Interval in milliseconds in which topics, configurations, committed offsets and schemas are saved to tiered storage for `klamm restore --remote`; 0 disables it.";
     "remote.log.storage.system.enable": bool = "false", ReadOnly, Any, "Enables tiered storage; `--remote` implies it.";
     "remote.log.storage.manager.class.name": Option<String> = null, ReadOnly, Any, "Plugin whose layout and keys klamm uses instead of `--remote`: Aiven's RemoteStorageManager, or Kafka's LocalTieredStorage.";

@@ -24,7 +24,7 @@ use super::key::{Key, KeyPrefix};
 use super::location::Location;
 use super::rocks::Rocks;
 use super::{internal_key, options};
-use klamm_base::platform::FileExt as _;
+use klamm_base::platform::{self, FileExt as _};
 use klamm_base::types::{Offset, PartitionId};
 
 /// Number of cached entries, of about 100 bytes each. A full cache is cleared.
@@ -101,6 +101,8 @@ struct Entry {
     location: Location,
     /// Time at which the extent was last brought into the page cache and, if needed, verified.
     loaded: Option<Instant>,
+    /// True if the kernel was asked to read it since then.
+    is_requested: bool,
 }
 
 impl Span {
@@ -190,6 +192,7 @@ impl BlobIndex {
         let found = wanted.iter().filter_map(|wanted| self.entries(rocks, *wanted, true));
         let mut missing: Vec<Entry> = found.filter(|entries| !self.are_ready(entries)).flatten().collect();
         missing.sort_unstable_by_key(|entry| (entry.location.file, entry.location.position));
+        self.read_ahead(rocks, wanted);
         for entry in missing.iter().filter(|entry| self.ready(entry).is_none()) {
             // Without `RWF_NOWAIT` every extent takes this path, so avoid copying a trusted one that is probably
             // cached.
@@ -201,6 +204,46 @@ impl BlobIndex {
                 self.read_entry(entry);
             }
         }
+    }
+
+    /// Starts the reads of this fetch and the next for sequential readers, so that the disk works while extents are
+    /// verified and sent.
+    fn read_ahead(&self, rocks: &Rocks, wanted: &[Wanted]) {
+        for entry in self.upcoming(rocks, wanted) {
+            let Location { file, position, bytes, .. } = entry.location;
+            let Some(open) = self.file(file) else { continue };
+            platform::read_ahead(
+                &open.file,
+                position,
+                RECORD_HEADER_BYTES + entry.key().len() + bytes as usize,
+            );
+            self.change(&entry, |cached| cached.is_requested = true);
+        }
+    }
+
+    /// Returns the extents to read ahead, in file order. Only those that will be verified qualify: a trusted one that came
+    /// back from disk unnoticed would not be.
+    fn upcoming(&self, rocks: &Rocks, wanted: &[Wanted]) -> Vec<Entry> {
+        let is_sequential = |(partition, offset, _): &&Wanted| {
+            let cache = self.cache.lock();
+            let before = cache.spans.range((*partition, Offset::MIN)..(*partition, *offset)).next_back();
+            matches!(before, Some((_, Span::Extent(entry))) if entry.location.end >= *offset && entry.loaded.is_some())
+        };
+        let twice = |&(partition, offset, bytes): &Wanted| {
+            self.entries(rocks, (partition, offset, bytes.saturating_mul(2)), true)
+        };
+        let mut entries: Vec<Entry> =
+            wanted.iter().filter(is_sequential).filter_map(twice).flatten().collect();
+        entries.retain(|entry| !entry.is_requested && self.trusted(entry).is_none());
+        entries.sort_unstable_by_key(|entry| (entry.location.file, entry.location.position));
+        entries
+    }
+
+    /// Base offsets of the extents that were read ahead, and are not verified yet.
+    #[cfg(test)]
+    pub(crate) fn requested(&self) -> Vec<Offset> {
+        let is_requested = |span: &Span| matches!(span, Span::Extent(entry) if entry.is_requested);
+        self.cache.lock().spans.iter().filter(|(_, span)| is_requested(span)).map(|(key, _)| key.1).collect()
     }
 
     fn are_ready(&self, entries: &[Entry]) -> bool {
@@ -247,11 +290,15 @@ impl BlobIndex {
     }
 
     fn set_loaded(&self, entry: &Entry) {
+        self.change(entry, |cached| (cached.loaded, cached.is_requested) = (Some(Instant::now()), false));
+    }
+
+    fn change(&self, entry: &Entry, change: impl FnOnce(&mut Entry)) {
         if let Some(Span::Extent(cached)) =
             self.cache.lock().spans.get_mut(&(entry.partition, entry.base_offset))
             && cached.location == entry.location
         {
-            cached.loaded = Some(Instant::now());
+            change(cached);
         }
     }
 
@@ -349,7 +396,7 @@ fn look_up(
             spans.push((next, Span::Unindexed { end: base_offset }));
         }
         if location.end > offset {
-            let entry = Entry { partition, base_offset, location, loaded: None };
+            let entry = Entry { partition, base_offset, location, loaded: None, is_requested: false };
             let span = if location.is_in_file() {
                 Span::Extent(entry)
             } else {

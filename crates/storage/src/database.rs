@@ -15,7 +15,7 @@ use parking_lot::{Condvar, Mutex};
 use super::batch::Batch;
 use super::extents::{ExtentCache, Extents};
 use super::rocks::Rocks;
-use super::{Durability, Key, KeyPrefix, Memory, Usage, directory, legacy};
+use super::{Durability, Key, KeyPrefix, Memory, Usage, directory, legacy, options};
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::unusable;
 use klamm_base::meta_properties::MetaProperties;
@@ -35,6 +35,8 @@ pub(crate) struct Database {
     memory: Option<Memory>,
     /// A temporary store need not survive a power loss.
     pub(crate) durability_max: Durability,
+    /// Memory budget of a broker, in memtables; `None` for a tool and for a store in memory.
+    pub(crate) memtables_max: Option<u32>,
     state: Mutex<State>,
     /// Lock on the files of an on-disk store. Dropped after the database.
     _lock: Option<File>,
@@ -68,18 +70,20 @@ impl Database {
         properties: &MetaProperties,
         memory: Option<Memory>,
         durability_max: Durability,
+        memtables_max: Option<u32>,
     ) -> Result<Self, StorageError> {
         let lock = if memory.is_none() { Some(directory::lock(directory)?) } else { None };
         if memory.is_none() {
             legacy::recover(directory, properties)?;
         }
-        let rocks = Rocks::open(directory, true, memory.as_ref())?;
+        let rocks = open_rocks(directory, true, memory.as_ref(), memtables_max)?;
         Ok(Self {
             _lock: lock,
             directory: directory.to_owned(),
             to_upgrade: Mutex::new(Some(properties.clone())),
             memory,
             durability_max,
+            memtables_max,
             state: Mutex::new(State::Open(Arc::new(rocks))),
             changed: Condvar::new(),
             cache: Arc::default(),
@@ -186,7 +190,7 @@ impl Database {
     /// When it cannot be opened, reads fail until a later call succeeds.
     pub fn reopen(&self) -> Result<bool, StorageError> {
         self.close();
-        let opened = Rocks::open(&self.directory, self.compacts(), self.memory.as_ref());
+        let opened = open_rocks(&self.directory, self.compacts(), self.memory.as_ref(), self.memtables_max);
         // Cached extents may be newer than the reopened database.
         self.cache.clear();
         let mut state = self.state.lock();
@@ -268,6 +272,19 @@ impl Database {
     pub fn fail_writes(&self, fail: bool) {
         self.refuses.store(fail, Ordering::Relaxed);
     }
+}
+
+fn open_rocks(
+    directory: &Path,
+    compacts: bool,
+    memory: Option<&Memory>,
+    memtables_max: Option<u32>,
+) -> Result<Rocks, StorageError> {
+    let Some(memtables) = memtables_max else { return Rocks::open(directory, compacts, memory) };
+    Rocks::open_with(directory, |changed| {
+        changed.set_disable_auto_compactions(!compacts);
+        options::allow_backlog(changed, memtables);
+    })
 }
 
 fn reopening() -> StorageError {

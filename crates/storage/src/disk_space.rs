@@ -30,6 +30,8 @@ const HYSTERESIS_DIVISOR: u64 = 8;
 const METADATA_BYTES: u64 = 2 << 20;
 /// A write needs its size once in the WAL, and again when it is flushed.
 const COPIES: u64 = 2;
+/// The backlog of flushes grows only to this fraction of the free space, so that its WAL never causes a shortage.
+const BACKLOG_DIVISOR: u64 = 16;
 /// Free space is checked less often above this multiple of the reserve.
 const PLENTY_FACTOR: u64 = 8;
 const RELAXED_INTERVAL: Duration = Duration::from_secs(1);
@@ -161,6 +163,7 @@ impl DiskSpace {
             return;
         };
         self.free.store(free, Ordering::Relaxed);
+        self.writer.limit_backlog(free / BACKLOG_DIVISOR);
         // A quarter of the reserve remains for the compaction that ends the round.
         let is_open = self.level.load(Ordering::Acquire) == OPEN;
         let credited = free.saturating_add(self.borrowed.load(Ordering::Relaxed).min(reserve / 4 * 3));

@@ -208,7 +208,25 @@ impl Store {
         options: &StoreOptions,
         memory: Option<Memory>,
     ) -> Result<Self, StorageError> {
-        let store = Self::open_with(directory, options, memory, Durability::Process)?;
+        let store = Self::open_with(directory, options, memory, Durability::Process, None)?;
+        store.start_threads()?;
+        Ok(store)
+    }
+
+    /// Opens the store of a broker, whose memtables may take `buffer_bytes` under load unless it is in `memory`.
+    ///
+    /// # Errors
+    /// See [`Self::open`].
+    #[doc(hidden)]
+    pub fn open_buffered(
+        directory: &Path,
+        options: &StoreOptions,
+        memory: Option<Memory>,
+        durability_max: Durability,
+        buffer_bytes: u64,
+    ) -> Result<Self, StorageError> {
+        let memtables_max = memory.is_none().then(|| pacer::memtables_in(buffer_bytes));
+        let store = Self::open_with(directory, options, memory, durability_max, memtables_max)?;
         store.start_threads()?;
         Ok(store)
     }
@@ -220,7 +238,7 @@ impl Store {
         options: &StoreOptions,
         memory: Option<Memory>,
     ) -> Result<Self, StorageError> {
-        Self::open_with(directory, options, memory, Durability::Disk)
+        Self::open_with(directory, options, memory, Durability::Disk, None)
     }
 
     fn open_with(
@@ -228,9 +246,11 @@ impl Store {
         options: &StoreOptions,
         memory: Option<Memory>,
         durability_max: Durability,
+        memtables_max: Option<u32>,
     ) -> Result<Self, StorageError> {
         let properties = directory::claim(directory, options)?;
-        let database = Arc::new(Database::open(directory, &properties, memory, durability_max)?);
+        let database =
+            Arc::new(Database::open(directory, &properties, memory, durability_max, memtables_max)?);
         let has_lost_synced_writes =
             database.rocks()?.get(internal_key::LOST_SYNCED_WRITES)?.is_some().into();
         let status = Arc::<Status>::default();

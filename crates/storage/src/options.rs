@@ -12,10 +12,12 @@ use klamm_base::process::descriptors::Descriptors;
 
 /// Larger memtables take more memory and stall writes for longer. Smaller ones make more blob files.
 pub(crate) const MEMTABLE_BYTES: usize = 16 << 20;
-/// Writes stall while this many memtables wait for a flush. With more than three, RocksDB throttles writes long before.
-pub(crate) const MEMTABLES: u8 = 3;
-/// Size of all WAL files that are in use at a time.
-pub(crate) const WAL_BYTES_MAX: u64 = MEMTABLES as u64 * MEMTABLE_BYTES as u64;
+/// Number of memtables under a light load, on a slow or nearly full disk, and in tools.
+pub(crate) const MEMTABLES: u32 = 3;
+/// Size of their WAL files.
+pub(crate) const WAL_BYTES: u64 = MEMTABLES as u64 * MEMTABLE_BYTES as u64;
+/// Concurrent flushes of a broker: one copies while the others wait for their fsyncs.
+const FLUSHES: i32 = 3;
 /// Smaller values stay in the SST files: a blob record and its reference take 70 bytes, and each read a system call.
 const MIN_BLOB_BYTES: u64 = 1 << 10;
 /// A blob file is rewritten as a whole, so its size bounds the free space that reclaiming needs.
@@ -81,6 +83,18 @@ pub(crate) fn on_disk(verifies_wals: bool) -> Result<Options, rocksdb::Error> {
     Ok(options)
 }
 
+/// Allows a backlog of this many memtables, and flushes them concurrently. The pacer decides how many are used, as
+/// changing RocksDB's options at runtime fsyncs a file and blocks writes.
+pub(crate) fn allow_backlog(options: &mut Options, memtables: u32) {
+    // With more than three, RocksDB throttles writes to the last one.
+    options.set_max_write_buffer_number(memtables.cast_signed() + 1);
+    #[expect(
+        deprecated,
+        reason = "max_background_jobs would start three compaction threads for each flush thread"
+    )]
+    options.set_max_background_flushes(FLUSHES);
+}
+
 /// Options of an in-memory store. It uses no blob files, because reclamation could not read them.
 pub(crate) fn in_memory(memory: &Memory) -> Result<Options, rocksdb::Error> {
     let mut options = common(true)?;
@@ -101,7 +115,7 @@ fn common(verifies_wals: bool) -> Result<Options, rocksdb::Error> {
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     options.set_merge_operator_associative("klamm.commits", Tally::merge);
     options.set_write_buffer_size(MEMTABLE_BYTES);
-    options.set_max_write_buffer_number(MEMTABLES.into());
+    options.set_max_write_buffer_number(MEMTABLES.cast_signed());
     options.set_compression_type(DBCompressionType::None);
     options.set_target_file_size_base(TABLE_BYTES);
     options.set_max_bytes_for_level_base(BASE_LEVEL_BYTES);

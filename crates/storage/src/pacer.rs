@@ -4,8 +4,10 @@
 //! commits do not wait there, records wait in front of it:
 //!
 //! - The queue holds what the writer has lately written in [`QUEUE_TIME`].
+//! - The backlog of memtables that await a flush may grow with the load, up to the memory budget. On a slow disk the load
+//!   cannot be high, so the backlog stays short.
 //! - RocksDB stalls all writes once its memtables are full, so records never fill the last one. They are slowed down
-//!   while it fills, which spreads the wait over all requests, and keeps the flushes short.
+//!   from half of the limit on, which spreads the wait over all requests.
 //! - An fsync has to write all of the WAL that is still in the page cache. On a slow disk, that part is kept small.
 
 use std::time::{Duration, Instant};
@@ -16,38 +18,54 @@ use super::options::{MEMTABLE_BYTES, MEMTABLES};
 const QUEUE_TIME: Duration = Duration::from_millis(100);
 /// Queue size that is allowed at any write rate, so that producers can share an fsync.
 const QUEUE_BYTES_MIN: usize = 1 << 20;
-/// Queue size while the last memtable fills. More would bypass the pauses.
+/// Queue size while records are slowed down. More would bypass the pauses.
 const QUEUE_BYTES_BEHIND: usize = 2 << 20;
 /// Part of the last memtable that is left to other writes.
 const RESERVE_BYTES: usize = 4 << 20;
-/// Filling a memtable takes this many times as long as the running flush has taken so far.
-const SLOWDOWN: f64 = 2.0;
 /// Write time after which earlier writes count half for the rate.
 const RATE_WINDOW: Duration = Duration::from_millis(500);
 /// Flush time of one memtable above which an fsync of the whole WAL could outlast the quorum's fetch timeout.
 const SLOW_FLUSH: Duration = Duration::from_millis(500);
 const UNSYNCED_BYTES_SLOW: usize = 1 << 20;
+/// Time constant of the moving average of the load.
+const LOAD_WINDOW: Duration = Duration::from_secs(4);
+/// The backlog holds the load of this time. An fsync may have to write as much of the WAL, which in a cluster must take far
+/// less than the quorum's fetch timeout.
+const BACKLOG_ALONE: Duration = Duration::from_secs(2);
+const BACKLOG_IN_CLUSTER: Duration = Duration::from_millis(500);
 /// Intervals of checks whether a flush has ended: while records wait for it, and otherwise.
 const POLL_BEHIND: Duration = Duration::from_millis(2);
 const POLL: Duration = Duration::from_millis(20);
 
 /// Fill level of RocksDB's memtables.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Memtables {
     /// Number of those that await a flush.
     pub full: u32,
     pub active_bytes: usize,
+    /// Number of those that records may use, including the active one.
+    pub limit: u32,
+}
+
+impl Default for Memtables {
+    fn default() -> Self {
+        Self { full: 0, active_bytes: 0, limit: MEMTABLES }
+    }
+}
+
+/// Number of memtables that fit into this size, and at least the minimum.
+pub(crate) fn memtables_in(bytes: u64) -> u32 {
+    u32::try_from(bytes / MEMTABLE_BYTES as u64).unwrap_or(u32::MAX).max(MEMTABLES)
 }
 
 impl Memtables {
-    /// True if writes stall when the active memtable is full.
+    /// True if at least half of them await a flush.
     pub fn is_behind(self) -> bool {
-        self.full + 1 >= MEMTABLES.into()
+        2 * self.full >= self.limit
     }
 
-    /// Bytes after which writes stall.
     fn free_bytes(self) -> usize {
-        let count = usize::from(MEMTABLES).saturating_sub(self.full as usize);
+        let count = self.limit.saturating_sub(self.full) as usize;
         (count * MEMTABLE_BYTES).saturating_sub(self.active_bytes.min(MEMTABLE_BYTES))
     }
 
@@ -67,6 +85,10 @@ pub(crate) struct Pacer {
     /// Size and duration of the recent writes.
     written: (usize, Duration),
     unsynced_bytes: usize,
+    /// Upper bound of [`Self::limit`].
+    budget: u32,
+    /// Written bytes, decayed exponentially with [`LOAD_WINDOW`] until the given time.
+    load: (f64, Option<Instant>),
 }
 
 impl Pacer {
@@ -75,8 +97,9 @@ impl Pacer {
         let (written, time) = self.written;
         let is_quick = queued < QUEUE_BYTES_MIN
             || queued as u128 * time.as_nanos() < written as u128 * QUEUE_TIME.as_nanos();
+        let paced = (self.memtables.limit / 2) as usize * MEMTABLE_BYTES;
         let unpaced =
-            self.memtables.free_bytes().saturating_sub(MEMTABLE_BYTES).clamp(QUEUE_BYTES_BEHIND, QUEUE_BYTES);
+            self.memtables.free_bytes().saturating_sub(paced).clamp(QUEUE_BYTES_BEHIND, QUEUE_BYTES);
         self.paused_until.is_none() && is_quick && queued < unpaced && self.memtables.has_room(queued, bytes)
     }
 
@@ -102,9 +125,23 @@ impl Pacer {
         }
         self.is_slow |= now - began > SLOW_FLUSH * memtables.full.max(1);
         (self.memtables, self.flushing_since) = (memtables, (memtables.full > 0).then_some(began));
-        let pause = (now - began).mul_f64(SLOWDOWN * bytes as f64 / MEMTABLE_BYTES as f64);
-        let until = self.paused_until.map_or(now, |until| until.max(now)) + pause;
+        let (load, last) = (self.load.0, self.load.1.unwrap_or(now));
+        self.load = (load * (-(now - last).div_duration_f64(LOAD_WINDOW)).exp() + bytes as f64, Some(now));
+        // At this pace, filling the free space takes as long as the running flush has taken so far.
+        let pause = (now - began).mul_f64(bytes as f64 / memtables.free_bytes().max(RESERVE_BYTES) as f64);
+        let until = self.paused_until.unwrap_or(last) + pause;
         self.paused_until = (memtables.is_behind() && until > now).then_some(until);
+    }
+
+    pub fn set_budget(&mut self, memtables: u32) {
+        self.budget = memtables;
+    }
+
+    /// Number of memtables that the recent load justifies.
+    pub fn limit(&self, is_clustered: bool) -> u32 {
+        let time = if is_clustered { BACKLOG_IN_CLUSTER } else { BACKLOG_ALONE };
+        let wanted = self.load.0 * time.div_duration_f64(LOAD_WINDOW) / MEMTABLE_BYTES as f64;
+        (MEMTABLES..=self.budget).rfind(|count| f64::from(*count) <= wanted).unwrap_or(MEMTABLES)
     }
 
     /// Time of the next [`Self::observe`] if nothing is written; `None` unless a flush runs.
@@ -138,7 +175,7 @@ mod tests {
         let (mut pacer, start) = (Pacer::default(), Instant::now());
         writes.map(|(at_ms, full)| {
             let now = start + Duration::from_millis(at_ms);
-            pacer.observe(MEMTABLE_BYTES / 4, Memtables { full, active_bytes: 0 }, now);
+            pacer.observe(MEMTABLE_BYTES / 4, Memtables { full, ..Memtables::default() }, now);
             assert_eq!(pacer.admits(0, 1), pacer.paused_until.is_none());
             pacer.paused_until.map_or(0, |until| (until - now).as_millis())
         })
@@ -151,13 +188,16 @@ mod tests {
 
     #[test]
     fn pauses_grow_with_the_running_flush() {
-        assert_eq!(pauses([(0, 1), (20, 2), (40, 2), (9_000, 2)]), [0, 10, 20, 4_500]);
+        assert_eq!(
+            pauses([(0, 1), (40, 1), (40, 2), (48, 2), (8_000, 2), (8_000, 2)]),
+            [0, 0, 10, 14, 0, 2_000]
+        );
     }
 
     #[test]
     fn the_end_of_a_flush_resets_the_pauses() {
-        assert_eq!(pauses([(0, 1), (100, 2), (150, 1), (170, 2)]), [0, 50, 0, 10]);
-        assert_eq!(pauses([(0, 2), (900, 0), (1_000, 1), (1_020, 2)]), [0, 0, 0, 10]);
+        assert_eq!(pauses([(0, 1), (200, 1), (200, 2), (210, 1), (250, 1), (250, 2)]), [0, 0, 50, 0, 0, 10]);
+        assert_eq!(pauses([(0, 2), (900, 0), (1_000, 1), (1_040, 1), (1_040, 2)]), [0, 0, 0, 0, 10]);
     }
 
     #[test]
@@ -171,17 +211,39 @@ mod tests {
 
     #[test]
     fn records_never_fill_the_last_memtable_however_long_a_flush_takes() {
-        for bytes in [10_000, MB, 5 * MB, 13 * MB, 100 * MB] {
+        let sizes = [10_000, MB, 5 * MB, 13 * MB, 100 * MB];
+        for (bytes, limit) in [3, 4, 8].into_iter().flat_map(|limit| sizes.map(|bytes| (bytes, limit))) {
             let (mut pacer, mut memtables, now) = (Pacer::default(), Memtables::default(), Instant::now());
             while pacer.admits(0, bytes) {
                 memtables.active_bytes += bytes;
                 if memtables.active_bytes >= MEMTABLE_BYTES {
-                    memtables = Memtables { full: memtables.full + 1, active_bytes: 0 };
+                    memtables = Memtables { full: memtables.full + 1, active_bytes: 0, limit };
                 }
                 pacer.observe(bytes, memtables, now);
             }
             assert!(memtables.full > 0 && memtables.free_bytes() >= 4 * MB, "{bytes}: {memtables:?}");
         }
+    }
+
+    #[test]
+    fn the_backlog_follows_the_load_within_the_budget() {
+        let (mut pacer, mut now) = (Pacer::default(), Instant::now());
+        pacer.set_budget(memtables_in(128 << 20));
+        for (rate, expected) in [(10, [3, 3]), (50, [6, 3]), (170, [8, 5]), (2_000, [8, 8]), (0, [3, 3])] {
+            for _ in 0..300 {
+                now += Duration::from_millis(100);
+                pacer.observe(rate * MB / 10, Memtables::default(), now);
+            }
+            assert_eq!([false, true].map(|is_clustered| pacer.limit(is_clustered)), expected, "{rate} MB/s");
+        }
+    }
+
+    #[test]
+    fn a_burst_does_not_grow_the_backlog_of_a_disk_that_flushes_nothing() {
+        let mut pacer = Pacer::default();
+        pacer.set_budget(100);
+        pacer.observe(48 * MB, Memtables { full: 2, ..Memtables::default() }, Instant::now());
+        assert_eq!(pacer.limit(false), 3);
     }
 
     #[test]
@@ -196,7 +258,11 @@ mod tests {
             (3_000, 2, true),
             (3_900, 0, false),
         ] {
-            pacer.observe(0, Memtables { full, active_bytes: 0 }, start + Duration::from_millis(at_ms));
+            pacer.observe(
+                0,
+                Memtables { full, ..Memtables::default() },
+                start + Duration::from_millis(at_ms),
+            );
             assert_eq!((pacer.needs_sync(MB), pacer.needs_sync(100)), (expected, false), "at {at_ms} ms");
         }
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::batch::KeyRange;
 use super::blob_file::BlobFile;
-use super::options::{COMPACTION_BYTES_MAX, WAL_BYTES_MAX};
+use super::options::{COMPACTION_BYTES_MAX, WAL_BYTES};
 
 /// Garbage is tolerated up to a fifth of the live data plus this much, because much of it disappears anyway: a file is
 /// deleted without a rewrite once retention has deleted its last record.
@@ -101,7 +101,7 @@ pub(crate) fn choose(mut files: Vec<(BlobFile, Duration)>, room: Room) -> Vec<Bl
         let total = bytes + file.live();
         // The old files stay until the round ends, and the copy is also in the WAL. Only a single file may
         // need the reserve while producers write, and they keep half of the rest.
-        let needed = total + total.min(WAL_BYTES_MAX);
+        let needed = total + total.min(WAL_BYTES);
         let fits = if chosen.is_empty() {
             needed <= room.bytes
         } else {

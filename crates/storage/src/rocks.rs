@@ -1,7 +1,7 @@
 //! The open RocksDB database: reads, numbered commits, flushes and statistics.
 
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -53,6 +53,8 @@ pub struct Rocks {
     rewrites: AtomicU64,
     /// Since the last flush that they caused.
     range_deletions: AtomicU64,
+    /// Number of memtables that the pacer allows.
+    memtable_limit: AtomicU32,
     is_cancelled: AtomicBool,
     /// First corruption that a read found outside the records.
     damage: Mutex<Option<String>>,
@@ -92,6 +94,7 @@ impl Rocks {
             failure: Mutex::default(),
             rewrites: AtomicU64::new(0),
             range_deletions: AtomicU64::new(0),
+            memtable_limit: options::MEMTABLES.into(),
             is_cancelled: AtomicBool::new(false),
             damage: Mutex::default(),
             has_damaged_state: AtomicBool::new(false),
@@ -165,13 +168,23 @@ impl Rocks {
         self.number("rocksdb.cur-size-all-mem-tables")
     }
 
-    pub(crate) fn memtables(&self) -> Memtables {
+    /// Sets the limit for maintenance writes too, and returns the fill level. The limit ends with the backlog, as an idle
+    /// writer does not renew it.
+    pub(crate) fn limit_memtables(&self, limit: u32) -> Memtables {
+        let memtables = self.memtables();
+        let limit = if memtables.full > 0 { limit } else { options::MEMTABLES };
+        self.memtable_limit.store(limit, Ordering::Relaxed);
+        Memtables { limit, ..memtables }
+    }
+
+    fn memtables(&self) -> Memtables {
         // In this order, a switch between the two reads overstates the fill level.
         let active_bytes =
             usize::try_from(self.number("rocksdb.cur-size-active-mem-table")).unwrap_or(usize::MAX);
         Memtables {
             full: u32::try_from(self.number("rocksdb.num-immutable-mem-table")).unwrap_or(0),
             active_bytes,
+            limit: self.memtable_limit.load(Ordering::Relaxed),
         }
     }
 

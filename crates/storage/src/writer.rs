@@ -18,7 +18,7 @@ use super::batch::Batch;
 use super::database::Database;
 use super::key::Key;
 use super::ops::{ExtentOp, Op};
-use super::pacer::{Memtables, Pacer};
+use super::pacer::{Memtables, Pacer, memtables_in};
 use super::status::Status;
 use super::{Durability, Ops, closed};
 use klamm_base::error::StorageError;
@@ -69,7 +69,7 @@ struct Queue {
     open_groups: usize,
     /// Number of pauses, during which no round starts.
     pauses: usize,
-    /// True once no group commit may write on its caller's thread.
+    /// True once no group commit may write on its caller's thread, as the node is part of a cluster.
     spares_callers: bool,
     /// Number of completed rounds.
     rounds: u64,
@@ -282,6 +282,12 @@ impl Writer {
         self.shared.queue.lock().spares_callers = true;
     }
 
+    /// Limits the backlog of flushes to this size, or to the memory budget if that is smaller.
+    pub(crate) fn limit_backlog(&self, bytes: u64) {
+        let budget = self.shared.database.memtables_max.unwrap_or(0);
+        self.shared.queue.lock().pacer.set_budget(budget.min(memtables_in(bytes)));
+    }
+
     /// Number of the round that commits are waiting for; `None` if none waits.
     pub(crate) fn awaited_round(&self) -> Option<u64> {
         let queue = self.shared.queue.lock();
@@ -374,12 +380,15 @@ fn run(shared: &Shared) {
 /// Tells the pacer how full the memtables are.
 fn check_flushes(shared: &Shared, queue: &mut MutexGuard<'_, Queue>) {
     let (bytes, works) = (queue.unpaced_bytes, queue.failure.is_none());
+    let limit = queue.pacer.limit(queue.spares_callers);
     queue.may_stall = true;
     let (memtables, is_stalled) = MutexGuard::unlocked(queue, || {
         let rocks = works.then(|| shared.database.rocks().ok()).flatten();
         // Without compactions, small SST files would pile up.
         rocks.iter().filter(|_| shared.database.compacts()).for_each(|rocks| rocks.flush_range_deletions());
-        rocks.map_or((Memtables::default(), false), |rocks| (rocks.memtables(), rocks.is_write_stalled()))
+        rocks.map_or((Memtables::default(), false), |rocks| {
+            (rocks.limit_memtables(limit), rocks.is_write_stalled())
+        })
     });
     queue.unpaced_bytes -= bytes;
     queue.pacer.observe(bytes, memtables, Instant::now());

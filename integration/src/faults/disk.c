@@ -52,7 +52,7 @@ static struct {
 static void trap_renames(void);
 
 /* Zero turns each of these off. */
-static const volatile struct { long long flush_bytes_s, clock_offset_s, delay_seed; } *conditions;
+static const volatile struct { long long flush_bytes_s, clock_offset_s, delay_seed, held_flush; } *conditions;
 
 static void *map(const char *path) {
     int fd = path ? (int)syscall(SYS_openat, AT_FDCWD, path, O_RDONLY | O_CLOEXEC, 0) : -1;
@@ -213,11 +213,18 @@ int clock_gettime(clockid_t clock, struct timespec *now) {
 /* Sleeps in steps, so that a write ends soon after the limit is lifted. */
 static void throttle(int fd, size_t size) {
     char path[SIZE];
-    if (!conditions || !conditions->flush_bytes_s || size < SIZE) return;
+    if (!conditions || !(conditions->flush_bytes_s || conditions->held_flush) || size < SIZE) return;
     resolve(fd, NULL, path);
     if (fnmatch("*.blob", path, 0) != 0) return;
+    static char has_held;
+    if (conditions->held_flush && !__atomic_test_and_set(&has_held, __ATOMIC_RELAXED))
+        while (conditions->held_flush) usleep(1000);
+    /* Concurrent flushes share the rate. */
+    static pthread_mutex_t disk = PTHREAD_MUTEX_INITIALIZER;
+    pthread_mutex_lock(&disk);
     for (long long left = (long long)size, rate; left > 0 && (rate = conditions->flush_bytes_s); left -= rate)
         usleep((useconds_t)((left < rate ? left : rate) * 1000000 / rate));
+    pthread_mutex_unlock(&disk);
 }
 
 /* The call "tear" is a write that fails after half of its bytes, in whole pages where direct I/O may need them. */

@@ -52,6 +52,8 @@ pub enum Condition {
     ClockOffset,
     /// Seed of short random delays of single threads.
     Delays,
+    /// Holds the next flush at its first write to a blob file, so that later ones overtake it. Works once per process.
+    HeldFlush,
 }
 
 /// Disk errors of one process.

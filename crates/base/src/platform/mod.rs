@@ -9,6 +9,7 @@ mod files;
 #[cfg(target_os = "linux")]
 mod linux;
 mod machine;
+mod memory;
 mod mount;
 #[cfg(any(test, not(target_os = "linux")))]
 mod portable;
@@ -32,6 +33,7 @@ pub use files::{
 };
 pub(crate) use files::{directory_builder, permissions};
 pub use machine::{boot_id, host_name, local_addresses, page_cache_id};
+pub use memory::memory_limit;
 pub use mount::{Mount, mount_table};
 pub use process::{
     IoCounters, command_in_own_group, is_write_denied, leave_process_group, replace_process, user_id,

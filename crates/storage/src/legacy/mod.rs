@@ -78,7 +78,7 @@ pub fn recover(directory: &Path, properties: &MetaProperties) -> Result<(), Stor
         // Only a cache, which the blob index replaces.
         let _ = fs::remove_file(store_path(directory).join(PLACES));
         let Some(bytes) = bytes else { return Ok(()) };
-        check_space(directory, bytes + bytes.min(options::WAL_BYTES_MAX))?;
+        check_space(directory, bytes + bytes.min(options::WAL_BYTES))?;
     }
     klamm_base::info!("upgrading a data directory of an earlier format that was not shut down gracefully");
     let folder = quarantine::create(directory, PENDING).map_err(failed)?;

@@ -176,3 +176,20 @@ fn responses_hold_no_more_files_than_the_budget() {
     held.pop();
     assert!(hold(budget).is_some());
 }
+
+#[test]
+fn only_sequential_reads_read_ahead_and_nothing_is_sent_unverified() {
+    let (directory, partition) = (tempfile::tempdir().unwrap(), PartitionId(1));
+    let store = open_idle(directory.path());
+    (0..12).for_each(|number| append(&store, partition, 5 * number, 10_000, 7));
+    store.flush_and_index();
+    drop(store);
+    let store = open_idle(directory.path());
+    let rocks = store.shared.database.rocks().unwrap();
+    let index = rocks.index().unwrap();
+    for (offset, expected) in [(0, &[][..]), (45, &[]), (10, &[20, 25]), (20, &[30, 35])] {
+        index.load(&rocks, &[(partition, offset, 20_000)]);
+        assert_eq!(index.requested(), expected, "after a read at {offset}");
+        assert!(expected.iter().all(|offset| store.extent_in_file(partition, *offset).is_none()));
+    }
+}

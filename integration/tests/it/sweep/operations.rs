@@ -48,12 +48,12 @@ pub struct Phase {
 /// A node during a phase.
 pub struct Run {
     pub node: Node,
-    faults: Faults,
+    pub faults: Faults,
     is_traced: bool,
 }
 
 impl Run {
-    fn is_hit(&self) -> bool {
+    pub fn is_hit(&self) -> bool {
         !self.is_traced && !self.faults.hits().is_empty()
     }
 

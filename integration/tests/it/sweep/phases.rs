@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use integration::faults::Condition;
 use tempfile::TempDir;
 
 use super::model::{GROUP, Model};
@@ -131,6 +132,43 @@ fn the_flush_of_a_full_memtable() {
         expects: &[("sync", ".blob"), ("write", "MANIFEST")],
         covers: |call, file, earlier| {
             if is_append(call, file) { earlier == 28 } else { earlier == 0 || earlier == 12 }
+        },
+        sample: 2,
+        per_core: 2,
+        ..BASE
+    };
+    sweep(&phase, node::stopped);
+}
+
+/// The newer memtable's files are written first, and may only be installed together with those of the older one.
+#[test]
+fn concurrent_flushes() {
+    let act = |run: &mut Run| {
+        let written_tables = |data: &Path| {
+            let files = fs::read_dir(data.join("store")).expect("a store").flatten();
+            let tables = files.filter(|file| file.path().extension().is_some_and(|kind| kind == "sst"));
+            tables.filter(|table| table.metadata().is_ok_and(|table| table.len() > 0)).count()
+        };
+        let tables = written_tables(&run.node.data);
+        run.faults.set(Condition::HeldFlush, 1);
+        for _ in 0..2 {
+            let wal = current_wal(&run.node.data);
+            while !run.is_hit() && current_wal(&run.node.data) == wal {
+                let (model, client) = run.node.parts();
+                let _ = model.produce(client, &first("plain"), 900_000);
+            }
+        }
+        run.wait_for("the newer flush", |data| written_tables(data) > tables);
+        run.faults.set(Condition::HeldFlush, 0);
+        append(run, "synced");
+        run.wait_for("the older flush", |data| written_tables(data) > tables + 1);
+    };
+    let phase = Phase {
+        name: "concurrent flushes",
+        act,
+        expects: &[("sync", ".blob"), ("write", "MANIFEST"), ("unlink", ".log")],
+        covers: |call, file, earlier| {
+            is_change(call) && !is_append(call, file) && (earlier < 2 || earlier == 30)
         },
         sample: 2,
         per_core: 2,

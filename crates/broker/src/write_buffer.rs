@@ -1,0 +1,37 @@
+//! Chooses the memory budget for writes that await a flush.
+
+use klamm_config::ConfigError;
+
+pub(crate) const KEY: &str = "klamm.log.write.buffer.bytes";
+const DEFAULT_BYTES_MAX: u64 = 128 << 20;
+/// The default is at most this fraction of the memory limit, as the WAL takes as much again in the page cache.
+const DEFAULT_DIVISOR: u64 = 8;
+
+/// Returns the budget, given the value of [`KEY`] and the memory limit of the process.
+pub(crate) fn bytes(configured: Option<i64>, memory_limit: Option<u64>) -> Result<u64, ConfigError> {
+    let limit = memory_limit.unwrap_or(u64::MAX);
+    match configured.map(i64::unsigned_abs) {
+        None => Ok(DEFAULT_BYTES_MAX.min(limit / DEFAULT_DIVISOR)),
+        Some(bytes) if bytes <= limit / 3 => Ok(bytes),
+        Some(bytes) => {
+            let problem = format!(
+                "this process may use {limit} bytes of memory: set at most a third of that, or remove the key"
+            );
+            Err(ConfigError::value(KEY, bytes, problem))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_budget_respects_the_memory_limit() {
+        assert_eq!(bytes(None, None).ok(), Some(128 << 20));
+        assert_eq!(bytes(None, Some(512 << 20)).ok(), Some(64 << 20));
+        assert_eq!(bytes(Some(1 << 30), Some(3 << 30)).ok(), Some(1 << 30));
+        let error = bytes(Some(1 << 30), Some(2 << 30)).expect_err("half of the memory");
+        assert!(error.to_string().contains("may use 2147483648 bytes"), "{error}");
+    }
+}
