@@ -2,6 +2,8 @@
 //!
 //! A word is neither less nor greater than a value of the field's type. Calculations, `min` and `max` [`skip`] it, with a
 //! warning. It remains a value for equality, groups and `count`.
+//!
+//! Date strings that are compared with strings keep SQLite's order, in which `""` is early and `"never"` is late.
 
 use std::cmp::Ordering;
 
@@ -21,6 +23,7 @@ pub const SCALARS: &[(&str, i32, Scalar)] =
         ("klamm_order_instants", 2, |call| order(instants([call.get_raw(0), call.get_raw(1)]))),
         ("klamm_order_lengths", 2, |call| order(Ok(lengths([call.get_raw(0), call.get_raw(1)])))),
         ("klamm_order_any", 2, |call| order(any([call.get_raw(0), call.get_raw(1)]))),
+        ("klamm_date_string", 1, |call| check_date_string(call.get_raw(0)).and_then(|()| call.get(0))),
         ("klamm_only_numeral", 1, |call| {
             if skips(call.get_raw(0), "a number") { Ok(Value::Null) } else { call.get(0) }
         }),
@@ -51,6 +54,20 @@ pub(super) fn skip(text: &str, expected: &'static str) -> Value {
 /// True for a word, with a warning.
 fn skips(value: ValueRef<'_>, expected: &'static str) -> bool {
     value.as_str().ok().filter(|text| is_word(text)).map(|word| skip(word, expected)).is_some()
+}
+
+/// Warns of a word or a part of a date, and refuses a date in an unknown format.
+fn check_date_string(value: ValueRef<'_>) -> Result<()> {
+    match value.as_str() {
+        Ok(text) if time::instant(text).is_some() => {}
+        Ok(text) if is_word(text) || time::is_bound(text) => warn("date string", || {
+            format!(
+                "'{text:.80}' is not a time and is compared as text: to leave out words and blanks, use date '…' or cast(… as timestamp)"
+            )
+        }),
+        _ => return Err(not_a(value, "a time")),
+    }
+    Ok(())
 }
 
 fn order(order: Result<Option<Ordering>>) -> Result<Value> {
@@ -95,7 +112,8 @@ fn lengths([one, other]: [ValueRef<'_>; 2]) -> Option<Ordering> {
 fn any(values: [ValueRef<'_>; 2]) -> Result<Option<Ordering>> {
     match values.each_ref().map(ValueRef::as_str) {
         [Ok(one), Ok(other)] if time::instant(one).or_else(|| time::instant(other)).is_some() => {
-            instants(values)
+            values.into_iter().try_for_each(check_date_string)?;
+            Ok(Some(time::collate(one, other)))
         }
         [Ok(one), Ok(other)] if !number::is_numeral(one) && !number::is_numeral(other) => {
             Ok(Some(number::collate(one, other)))

@@ -22,7 +22,10 @@ pub const SCALARS: &[(&str, i32, Scalar)] = &[
     ("klamm_try_number", 1, |call| number(call.get_raw(0)).or_else(|_| call.get(0))),
     ("klamm_plain", 1, |call| plain(call.get_raw(0)).map_or_else(|| call.get(0), Ok)),
     ("klamm_only_number", 1, |call| {
-        Ok(plain(call.get_raw(0)).unwrap_or_else(|| skip(&text(call.get_raw(0)), "a number")))
+        let value = call.get_raw(0);
+        let infinity =
+            || number(value).ok().filter(|own| matches!(own, Value::Real(real) if real.is_infinite()));
+        Ok(plain(value).or_else(infinity).unwrap_or_else(|| skip(&text(value), "a number")))
     }),
     ("klamm_castable", 1, |call| {
         let value = call.get_raw(0);

@@ -126,7 +126,8 @@ pub fn is_bound(text: &str) -> bool {
     let pattern =
         text.trim_end_matches(['Z', '~']).replace(|one: char| one.is_ascii_digit(), "0").replace('T', " ");
     "0000-00-00 00:00:00.000000000".starts_with(&pattern)
-        && !matches!(pattern.len(), 1..=3 | 6 | 9 | 12)
+        && (!matches!(pattern.len(), 1..=3 | 6 | 9 | 12)
+            || ['0', '9'].iter().any(|end| text.chars().all(|one| one == *end)))
         && text.get(5..7).is_none_or(|month| month <= "12" || month == "99")
 }
 

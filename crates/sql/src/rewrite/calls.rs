@@ -230,6 +230,12 @@ impl<'a> Rewriter<'a> {
             || (0..takes.len()).filter(|index| matches!(takes[*index], Takes::Choice | Takes::Ranked));
         let mut choices: Vec<_> = places().map(|index| terms[index].clone()).collect();
         let is_ranked = takes.contains(&Takes::Ranked);
+        let keeps_words = is_ranked && !clauses.is_aggregate && choices.iter().all(Term::is_untyped);
+        for choice in &mut choices {
+            if keeps_words && choice.is_date_string() && choice.traits.is_mixed {
+                *choice = choice.checked_date_string();
+            }
+        }
         let common = self.typed(unify(&mut choices, is_ranked))?;
         for (index, Term { sql, origin, literal, .. }) in places().zip(choices) {
             terms[index] = Term { origin, literal, ..common.named(sql) };
@@ -239,7 +245,7 @@ impl<'a> Rewriter<'a> {
             return Ok(Term { origin, ..common.named(sql) });
         }
         let all = |function| render(function, &Vec::from_iter(terms.iter().map(Term::ordered)), clauses).sql;
-        let unmixed = terms.iter().map(Term::unmixed).collect::<Option<Vec<_>>>();
+        let unmixed = terms.iter().map(Term::unmixed).collect::<Option<Vec<_>>>().filter(|_| !keeps_words);
         let of_texts = format!("klamm_{function}");
         Ok(common.named(match unmixed.map(|terms| render(function, &terms, clauses).sql) {
             // The other values of a mixed field count where there are no better ones. SQLite takes ungrouped columns from the

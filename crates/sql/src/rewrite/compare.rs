@@ -132,10 +132,14 @@ impl<'a> Rewriter<'a> {
                 let warning = format!("'{text}' is compared as text: a duration needs a unit, as in '30s'");
                 self.warn(one.document.source(), &warning);
             }
-            if is_order
-                && matches!(one.scalar().kind, Type::Time(_) | Type::Numeral)
-                && is_word_for(one, other)
-            {
+            let is_text = match one.scalar().kind {
+                Type::Time(_) => is_word_for(one, other),
+                Type::Numeral => {
+                    other.quoted().is_some_and(|text| !is_blank(text) && parse_number(text).is_none())
+                }
+                _ => false,
+            };
+            if is_order && is_text && !self.found.sources.is_empty() {
                 self.warn(one.document.source(), &format!("{} is compared as text", other.sql));
             }
             if is_order && other.kind == Type::Text {
@@ -331,6 +335,7 @@ fn wrong_time<T>(time: Temporal, other: &Term<'_>) -> Result<T> {
 fn times<'a>(one: &Term<'a>, time: Temporal, other: &Term<'a>, is_order: bool) -> Result<Operands<'a>> {
     let (is_instant, is_loose) = (time.kind.is_instant(), one.traits.is_loose);
     let is_number = other.kind.is_number() || other.quoted().is_some_and(|text| parse_number(text).is_some());
+    let are_strings = one.is_date_string() && other.is_untyped();
     let converted = match (other.kind, other.quoted()) {
         _ if other.is_time(time.kind) => other.time(),
         _ if is_number && one.traits.has_ticks && time.kind != Kind::Duration => {
@@ -353,7 +358,10 @@ fn times<'a>(one: &Term<'a>, time: Temporal, other: &Term<'a>, is_order: bool) -
         (Type::Text | Type::Numeral | Type::Time(_), None) if is_loose && !is_order => other.clone(),
         (kind, None) if is_mixed(other) && kind.time().is_none() && !is_order => other.clone(),
         (kind, None) if matches!(kind, Type::Text | Type::Numeral) || is_mixed(other) => {
-            let mut checked = other.timed("time", time, one.kind);
+            // A month that a function cuts from a date is no bound, unlike the default in `coalesce(ends, '9999')`.
+            let is_cut = other.traits.is_loose && other.document.source().is_none();
+            let mut checked =
+                if are_strings && !is_cut { other.clone() } else { other.timed("time", time, one.kind) };
             checked.traits.is_mixed = true;
             checked
         }
@@ -365,7 +373,12 @@ fn times<'a>(one: &Term<'a>, time: Temporal, other: &Term<'a>, is_order: bool) -
         && !other.quoted().is_some_and(is_blank)
         && !is_word_for(one, other)
     {
-        return mixed(one, &converted);
+        if !are_strings {
+            return mixed(one, &converted);
+        }
+        let [one, other] = [one, &converted]
+            .map(|term| if is_mixed(term) { term.checked_date_string() } else { term.clone() });
+        return plain(one.collated("time"), other.collated("time"));
     }
     let collation = if is_instant { "time" } else { "length" };
     plain(one.collated(collation), converted.collated(collation))

@@ -118,7 +118,7 @@ impl<'a> Document<'a> {
     /// True if a text has numbers or times, whose own order the user may expect. A schema's strings are no numbers.
     pub fn has_other_order(&self, is_inferred: bool) -> bool {
         let kinds = self.kinds();
-        let has_counts = kinds & NUMERALS != 0 && kinds & seen::CODE == 0 && self.lead() > 0;
+        let has_counts = kinds & NUMERALS != 0 && kinds & seen::CODE == 0 && !self.is_prose();
         kinds & TIMES != 0 && kinds & !(DATE | seen::TIMESTAMP) != 0
             || is_inferred && (has_counts || kinds & (NUMBERS | FRACTION_TEXT) != 0)
     }

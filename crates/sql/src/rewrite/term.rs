@@ -309,6 +309,21 @@ impl Term<'_> {
             || self.quoted().is_some_and(|text| time::parse(text, kind).is_some())
     }
 
+    /// True for a date or a timestamp whose type neither a schema nor the statement declares.
+    pub fn is_date_string(&self) -> bool {
+        self.traits.is_loose && self.kind.time().is_some_and(|time| time.kind.is_instant())
+    }
+
+    /// True if it leaves the words among date strings in their order as text.
+    pub fn is_untyped(&self) -> bool {
+        self.is_date_string() || matches!(self.kind, Type::Text | Type::Any)
+    }
+
+    /// The same value, with a warning if it is a word that is ordered among dates.
+    pub fn checked_date_string(&self) -> Self {
+        self.map("klamm_date_string(", ")").fallible()
+    }
+
     pub fn with_collation(&self, name: &str) -> Self {
         self.map("(", &format!(" COLLATE {name})"))
     }

@@ -9,7 +9,7 @@ fn field(all: &[&str]) -> Batches {
 }
 
 #[tokio::test]
-async fn every_type_and_operation_has_the_same_rule() {
+async fn every_type_and_operation_follows_the_rule_for_words() {
     // The type, three ascending values, the first with an exponent, the second as a typed constant, and a calculation.
     let kinds = [
         ("real", ["9.5", "20.5", "100.5"], Some("95e-1"), "'20.5'", ("sum(x), avg(x)", "130.5|43.5")),
@@ -49,19 +49,25 @@ async fn every_type_and_operation_has_the_same_rule() {
                 format!("{low} {middle} {high}{last}")
             };
             let skipped = Some("calculations skip");
+            // How many words are before and after the values, if both operands are written like the field.
+            let untyped = match (kind, word) {
+                ("date" | "timestamp", Some("n/a")) => (0, 1, Some("compared as text")),
+                ("date" | "timestamp", Some(_)) => (1, 0, Some("compared as text")),
+                _ => (0, 0, skipped),
+            };
             let mut cases = vec![
                 ("min(x), max(x) from t".to_owned(), format!("{low}|{high}"), skipped),
                 (format!("{calculation} from t"), result.to_owned(), skipped),
                 ("x from t order by x".to_owned(), ascending, skipped.filter(|_| !is_number)),
                 ("x from t order by x desc".to_owned(), format!("{high} {middle} {low}{last}"), skipped),
-                ("sum(x >= x) from t".to_owned(), "3".to_owned(), skipped),
+                ("sum(x >= x) from t".to_owned(), (3 + untyped.0 + untyped.1).to_string(), untyped.2),
                 ("count(distinct x) from t".to_owned(), (3 + words).to_string(), Some("count includes")),
                 (format!("sum(x = {bound}), sum(x != {bound}) from t"), format!("1|{}", 2 + words), None),
             ];
-            for b in [&bound, typed] {
+            for (b, (before, after, warning)) in [(bound.as_str(), untyped), (typed, (0, 0, skipped))] {
                 cases.extend([
-                    (format!("sum(x < {b}), sum(x <= {b}), sum({b} < x), sum(x >= {b}), sum(not x >= {b}) from t"), format!("1|2|1|2|{}", 1 + words), skipped),
-                    (format!("sum(x between {b} and {b}), sum(x not between {b} and {b}) from t"), "1|2".to_owned(), skipped),
+                    (format!("sum(x < {b}), sum(x <= {b}), sum({b} < x), sum(x >= {b}), sum(not x >= {b}) from t"), format!("{}|{}|{}|{}|{}", 1 + before, 2 + before, 1 + after, 2 + after, 1 + words - after), warning),
+                    (format!("sum(x between {b} and {b}), sum(x not between {b} and {b}) from t"), format!("1|{}", 2 + before + after), warning),
                 ]);
             }
             for (query, expected, warning) in cases {
@@ -108,11 +114,41 @@ async fn only_prose_and_unknown_formats_make_a_field_text() {
         "Dune" "2026-01-01" "Emma" => sum(x > date '2025-01-01') => 1; warning: is not a time
         "2026-01-01" "2026-01-02" "3/1/2020" => max(x) => 3/1/2020; warning: ordered as text
         "9.5" "10.5" "1e5" => max(x) => 9.5; warning: ordered as text
-        "n/a" "n/a" "2026-01-01" => max(x), sum(x > '2026-06') => 2026-01-01|0; warning: is not a time
+        "n/a" "n/a" "2026-01-01" => max(x), sum(x > '2026-06') => 2026-01-01|2; warning: compared as text
         "n/a" "2026-01-01" => sum(x < 'a'), sum(x > 'a') => 1|1; warning: compared as text
         "0000-00-00" "2026-01-01" => sum(x > '0000-00-00') => 1"#,
     )
     .await;
+}
+
+#[tokio::test]
+async fn date_strings_keep_their_order_as_text_among_strings() {
+    check(
+        r#""2026-02-01","y":"" "2026-01-01","y":"2026-03-01" => max(x, y), y < x => 2026-02-01|1 2026-03-01|0; warning: compared as text
+        "never" "2026-01-01" => min(x, '2026-02-01') => 2026-02-01 2026-01-01; warning: compared as text
+        "never" "2026-01-01" => min(x, date '2026-02-01') => NULL 2026-01-01; warning: calculations skip
+        "never" "2026-01-01" => x > date('2026-02-01'), (x, 1) > ('2026-02-01', 1) => 1|1 0|0; warning: compared as text
+        "0000-00-00" "2026-01-01" => x < '1900-01-01' => 1 0; warning: compared as text
+        "2026-02-01" "2026-02-01","y":"2026-01-01" => coalesce(y, '9999') > x, coalesce(y, '9999') = '9999' => 1|1 0|0; warning: compared as text
+        "2026-02-01" "2026-02-01","y":"2026-01-01" => coalesce(y, '1.3.2026') > x => error: is not a time
+        "" "2026-01-01" => x > '0' => 0 1; warning: compared as text"#,
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn numbers_that_are_ordered_as_text_get_a_warning() {
+    check(
+        r#""9" "100" "NA" "NA" => sum(x > '50') => 3; warning: ordered as text
+        "9.5" "100.5" => sum(x > '9,5') => 1; warning: compared as text
+        "9.5" "100.5" => sum(x > '') => 2"#,
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn infinity_is_a_number_for_min_and_max() {
+    check(r#"1.5 "Infinity" "-Infinity" => max(x) > 1e308, min(x) < -1e308 => 1|1"#).await;
 }
 
 #[tokio::test]

@@ -168,7 +168,7 @@ async fn a_field_has_one_type_for_all_operations() {
         select count(*) from t group by at order by at => 2 1
         select count(*) from t a join t b using (at) => 5
         select fee from t where fee > 5 order by fee desc => 120.00 9.50; warning: ordered as numbers
-        select max(last) from t => MÜLLER
+        select max(last) from t => MÜLLER; warning: ordered as text
         select took from t where took > '5s' order by took desc => 2m0s 9s
         select sum(took), min(took), extract(epoch from max(took)) / 100 from t => 129.120s|120ms|1.2
         select min(code), max(code), sum(code), sum(code = 404) from t => 200|404|604|1; warning: 'timeout' is not a number
