@@ -183,6 +183,12 @@ impl Startup {
         let remote = remote::Prepared::new(&settings.config, self.faults.is_some())?;
         let config = Arc::new(settings.config);
         let buffer_bytes = write_buffer::bytes(config.number(write_buffer::KEY), memory_limit())?;
+        if self.memory.is_some() && config.number(write_buffer::KEY).is_some() {
+            klamm_base::warn!(
+                key = write_buffer::KEY,
+                "key has no effect, as this broker keeps its data in memory"
+            );
+        }
         let (data, temporary) = match settings.data {
             DataDirectory::Kept(path) => (path, None),
             DataDirectory::Temporary(parent) => {

@@ -3,6 +3,7 @@
 use klamm_config::ConfigError;
 
 pub(crate) const KEY: &str = "klamm.log.write.buffer.bytes";
+const BYTES_MIN: u64 = 48 << 20;
 const DEFAULT_BYTES_MAX: u64 = 128 << 20;
 /// The default is at most this fraction of the memory limit, as the WAL takes as much again in the page cache.
 const DEFAULT_DIVISOR: u64 = 8;
@@ -12,7 +13,7 @@ pub(crate) fn bytes(configured: Option<i64>, memory_limit: Option<u64>) -> Resul
     let limit = memory_limit.unwrap_or(u64::MAX);
     match configured.map(i64::unsigned_abs) {
         None => Ok(DEFAULT_BYTES_MAX.min(limit / DEFAULT_DIVISOR)),
-        Some(bytes) if bytes <= limit / 3 => Ok(bytes),
+        Some(bytes) if bytes <= BYTES_MIN.max(limit / 3) => Ok(bytes),
         Some(bytes) => {
             let problem = format!(
                 "this process may use {limit} bytes of memory: set at most a third of that, or remove the key"

@@ -15,7 +15,11 @@ pub fn run(database: &Database, status: &Status) {
     let mut age = WalAge::default();
     while status.pause(INTERVAL) {
         let Ok(rocks) = database.rocks() else { continue };
-        if !status.has_failed() && age.is_due(rocks.unflushed_wal(), Instant::now()) {
+        // A second flush would only compete with a slow one.
+        if !status.has_failed()
+            && age.is_due(rocks.unflushed_wal(), Instant::now())
+            && rocks.memtables().full == 0
+        {
             // Without compactions, small SST files would pile up until reads run out of descriptors. Recovery or the
             // next write reports an error.
             let _ = if database.compacts() { rocks.flush() } else { rocks.sync() };

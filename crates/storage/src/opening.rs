@@ -94,6 +94,7 @@ pub(crate) fn create_wal(directory: &Path) -> Result<(), StorageError> {
 fn inspect(directory: &Path, options: &Options, expected: Option<Acknowledged>) -> Result<(), StorageError> {
     let path = store_path(directory);
     let failed = |error| open_error(directory, &error);
+    check_memory(directory, klamm_base::platform::memory_limit())?;
     check_logs(directory, Defect::RecycledType)?;
     let db = DB::open_for_read_only(options, &path, false).map_err(failed)?;
     let last =
@@ -109,6 +110,18 @@ fn inspect(directory: &Path, options: &Options, expected: Option<Acknowledged>) 
     let name = format!("commits-{}-to-{}", recovered.written + 1, expected.written);
     let preserved = quarantine::preserve(directory, &name, &live);
     preserved.map(drop).map_err(|error| unusable(&quarantine::path(directory), &error))
+}
+
+/// A read-only recovery keeps the whole WAL in memory. Refuses one that the kernel would kill without a message.
+pub(crate) fn check_memory(directory: &Path, limit: Option<u64>) -> Result<(), StorageError> {
+    let files = std::fs::read_dir(store_path(directory)).into_iter().flatten().flatten();
+    let wals = files.filter(|file| file.path().extension().is_some_and(|kind| kind == "log"));
+    let bytes: u64 = wals.filter_map(|wal| Some(wal.metadata().ok()?.len())).sum();
+    let Some(limit) = limit.filter(|limit| bytes > *limit) else { return Ok(()) };
+    let problem = format!(
+        "has {bytes} bytes of WAL to recover, but this process may use {limit} bytes of memory: start it once with a limit of twice the WAL"
+    );
+    Err(StorageError::Mismatch { directory: directory.to_owned(), problem })
 }
 
 /// Refuses a store with a defect that RocksDB cannot get past, and says how to recover what precedes it.

@@ -10,6 +10,7 @@
 //!   from half of the limit on, which spreads the wait over all requests.
 //! - An fsync has to write all of the WAL that is still in the page cache. On a slow disk, that part is kept small.
 
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use super::QUEUE_BYTES;
@@ -26,6 +27,9 @@ const RESERVE_BYTES: usize = 4 << 20;
 const RATE_WINDOW: Duration = Duration::from_millis(500);
 /// Flush time of one memtable above which an fsync of the whole WAL could outlast the quorum's fetch timeout.
 const SLOW_FLUSH: Duration = Duration::from_millis(500);
+/// Flush time of one memtable above which only one is flushed at a time. Sharing the disk would only delay its end, until the
+/// disk counts as stalled.
+const SERIAL_FLUSH: Duration = Duration::from_secs(4);
 const UNSYNCED_BYTES_SLOW: usize = 1 << 20;
 /// Time constant of the moving average of the load.
 const LOAD_WINDOW: Duration = Duration::from_secs(4);
@@ -81,12 +85,18 @@ pub(crate) struct Pacer {
     /// Start of the running flush.
     flushing_since: Option<Instant>,
     paused_until: Option<Instant>,
+    /// For each memtable that awaits a flush: when it became full, and the longest backlog since then.
+    waiting: VecDeque<(Instant, u32)>,
+    /// Time that the disk has lately taken for one memtable.
+    flush_time: Duration,
     is_slow: bool,
     /// Size and duration of the recent writes.
     written: (usize, Duration),
     unsynced_bytes: usize,
     /// Upper bound of [`Self::limit`].
     budget: u32,
+    /// Its lower bound. It falls only as flushes end, since a pause of the disk also lowers the load.
+    floor: u32,
     /// Written bytes, decayed exponentially with [`LOAD_WINDOW`] until the given time.
     load: (f64, Option<Instant>),
 }
@@ -119,10 +129,14 @@ impl Pacer {
     pub fn observe(&mut self, bytes: usize, memtables: Memtables, now: Instant) {
         let flushed = self.memtables.full.saturating_sub(memtables.full);
         let mut began = self.flushing_since.unwrap_or(now);
-        if flushed > 0 {
-            self.is_slow = (now - began) / flushed > SLOW_FLUSH;
-            began = now;
+        // Concurrent flushes end close together, so the time between two ends says nothing about the disk.
+        if let Some((since, backlog)) = self.waiting.drain(..flushed as usize).next_back() {
+            self.flush_time = (now - since) / backlog;
+            (self.is_slow, began) = (self.flush_time > SLOW_FLUSH, now);
         }
+        self.waiting.resize(memtables.full as usize, (now, 1));
+        self.waiting.iter_mut().for_each(|(_, backlog)| *backlog = memtables.full.max(*backlog));
+        self.floor = memtables.limit.saturating_sub(flushed.div_ceil(2));
         self.is_slow |= now - began > SLOW_FLUSH * memtables.full.max(1);
         (self.memtables, self.flushing_since) = (memtables, (memtables.full > 0).then_some(began));
         let (load, last) = (self.load.0, self.load.1.unwrap_or(now));
@@ -139,9 +153,14 @@ impl Pacer {
 
     /// Number of memtables that the recent load justifies.
     pub fn limit(&self, is_clustered: bool) -> u32 {
+        if self.flush_time > SERIAL_FLUSH {
+            return 2;
+        }
         let time = if is_clustered { BACKLOG_IN_CLUSTER } else { BACKLOG_ALONE };
         let wanted = self.load.0 * time.div_duration_f64(LOAD_WINDOW) / MEMTABLE_BYTES as f64;
-        (MEMTABLES..=self.budget).rfind(|count| f64::from(*count) <= wanted).unwrap_or(MEMTABLES)
+        (MEMTABLES..=self.budget)
+            .rfind(|count| *count <= self.floor || f64::from(*count) <= wanted)
+            .unwrap_or(MEMTABLES)
     }
 
     /// Time of the next [`Self::observe`] if nothing is written; `None` unless a flush runs.
@@ -244,6 +263,31 @@ mod tests {
         pacer.set_budget(100);
         pacer.observe(48 * MB, Memtables { full: 2, ..Memtables::default() }, Instant::now());
         assert_eq!(pacer.limit(false), 3);
+    }
+
+    #[test]
+    fn the_limit_outlasts_a_pause_and_falls_as_flushes_end() {
+        let (mut pacer, start) = (Pacer::default(), Instant::now());
+        pacer.set_budget(8);
+        pacer.observe(300 * MB, Memtables::default(), start);
+        for (at_s, full, expected) in [(0, 7, 8), (9, 7, 8), (10, 3, 6), (11, 2, 5)] {
+            let memtables = Memtables { full, active_bytes: 0, limit: pacer.limit(false) };
+            pacer.observe(0, memtables, start + Duration::from_secs(at_s));
+            assert_eq!(pacer.limit(false), expected, "at {at_s} s");
+        }
+    }
+
+    #[test]
+    fn slow_flushes_that_end_together_are_still_slow_and_become_serial() {
+        let (mut pacer, start) = (Pacer::default(), Instant::now());
+        for (at_ms, full) in [(0, 2), (16_000, 1), (16_100, 0)] {
+            pacer.observe(
+                0,
+                Memtables { full, ..Memtables::default() },
+                start + Duration::from_millis(at_ms),
+            );
+        }
+        assert_eq!((pacer.is_slow(), pacer.limit(true)), (true, 2));
     }
 
     #[test]

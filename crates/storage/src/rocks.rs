@@ -177,7 +177,7 @@ impl Rocks {
         Memtables { limit, ..memtables }
     }
 
-    fn memtables(&self) -> Memtables {
+    pub(crate) fn memtables(&self) -> Memtables {
         // In this order, a switch between the two reads overstates the fill level.
         let active_bytes =
             usize::try_from(self.number("rocksdb.cur-size-active-mem-table")).unwrap_or(usize::MAX);

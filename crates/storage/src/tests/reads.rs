@@ -193,3 +193,12 @@ fn only_sequential_reads_read_ahead_and_nothing_is_sent_unverified() {
         assert!(expected.iter().all(|offset| store.extent_in_file(partition, *offset).is_none()));
     }
 }
+
+#[test]
+fn a_wal_that_does_not_fit_into_memory_is_not_read() {
+    let directory = tempfile::tempdir().unwrap();
+    append(&open_idle(directory.path()), PartitionId(1), 0, 100_000, 7);
+    let check = |limit| crate::opening::check_memory(directory.path(), Some(limit));
+    assert!(check(90_000).unwrap_err().to_string().contains("may use 90000 bytes"));
+    check(200_000).unwrap();
+}
