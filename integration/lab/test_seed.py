@@ -382,6 +382,15 @@ def test_offsets_are_committed_only_with_their_records(kafka: Kafka, tmp_path: P
     assert committed(kafka, "g", "t", 0) == 1
 
 
+def test_a_commit_that_is_older_than_the_records_is_reported(kafka: Kafka, tmp_path: Path) -> None:
+    seed(kafka, tmp_path, "topics: { t: {} }\ngroups: { g: { t: start }, same: { t: start } }").check_returncode()
+    done = seed(kafka, tmp_path, THREE + "\ngroups: { g: { t: { 0: 2 } }, same: { t: start } }")
+    assert done.stdout == "topics: 1, new records: 3, groups: 1, skipped groups: 1\n"
+    assert committed(kafka, "g", "t", 0) == 0
+    run(kafka, *done.stderr.split("run klamm ")[1].split()).check_returncode()
+    assert committed(kafka, "g", "t", 0) == 2
+
+
 def test_records_that_are_added_to_a_dump_are_loaded_with_warnings(kafka: Kafka, tmp_path: Path) -> None:
     seed(kafka, tmp_path, "topics: { t: { partitions: 2 } }").check_returncode()
     output(kafka, "dump", tmp_path / "saved", "--topic", "t")

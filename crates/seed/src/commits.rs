@@ -64,7 +64,14 @@ pub(super) async fn plan<'a>(
                     Position::Offset(offset) => offset,
                 };
                 let key = TopicPartition { topic: seed.topic.into(), partition };
-                if committed.contains_key(&key) {
+                if let Some(found) = committed.get(&key).map(|found| found.offset) {
+                    // A commit that is older than the records cannot be progress in them.
+                    if found != offset
+                        && topics.get(seed.topic).is_some_and(|topic| topic.fills_empty_topic())
+                    {
+                        skipped.insert(*group);
+                        warnings.push(stale_commit(group, &key, found, offset));
+                    }
                     continue;
                 }
                 if offset > end {
@@ -96,6 +103,15 @@ pub(super) fn withdraw<'a>(
             warn_of_skipped(topic, warnings);
         }
     }
+}
+
+fn stale_commit(group: &str, key: &TopicPartition, found: Offset, wanted: Offset) -> String {
+    let TopicPartition { topic, partition } = key;
+    format!(
+        "group {group} keeps offset {found} of {topic}-{partition}, which it committed before these records were loaded. To use \
+         the file's offset, stop its consumers and run klamm consumer-groups --reset-offsets --group {group} --topic \
+         {topic}:{partition} --to-offset {wanted} --execute"
+    )
 }
 
 fn warn_of_skipped(topic: &str, warnings: &mut Vec<String>) {

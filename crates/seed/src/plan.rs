@@ -245,6 +245,11 @@ impl<'a> TopicPlan<'a> {
         self.written.is_some()
     }
 
+    /// True if this run writes the topic's first records.
+    pub(super) fn fills_empty_topic(&self) -> bool {
+        self.written.as_ref().is_some_and(|ends| ends.iter().all(|end| *end == 0))
+    }
+
     /// Number of records of the file in each partition, if the seed writes records or creates the topic.
     pub(super) fn counts(&self) -> Option<&[i64]> {
         (self.is_new || self.written.is_some()).then_some(&self.counts[..])
