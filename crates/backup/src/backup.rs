@@ -80,7 +80,11 @@ pub(crate) fn run(
         {
             text += &format!("Warning: the cluster's metrics and console do not show this backup: {error}\n");
         }
-        conclude(&run, &manifest.writer, text, &verdict, terms.keep)
+        let text = conclude(&run, &manifest.writer, text, &verdict, terms.keep)?;
+        if verdict.state == State::Complete || manifest.is_incomplete || terms.allows_incomplete {
+            return Ok(text);
+        }
+        failed(format!("{text}\nIt was stored with all other records. --allow-incomplete accepts the loss."))
     })
 }
 
@@ -153,8 +157,11 @@ fn fill(
         source::verify_and_mark_corrupt(repository, manifest, pace)?;
     }
     manifest.writer = run.contents.admit(repository, manifest, terms.takeover)?;
-    let verdict = Verdict::of(manifest, &repository.list(FILES)?, &Err(TIER_UNCHECKED.to_owned()));
-    if verdict.state == State::Damaged && !terms.allows_incomplete {
+    let sizes = repository.list(FILES)?;
+    let verdict = Verdict::of(manifest, &sizes, &Err(TIER_UNCHECKED.to_owned()));
+    // A loss in tiered storage must not keep newer records out of the backups, and may yet be repaired.
+    let own = State::of_files(manifest, &sizes);
+    if own == State::Damaged && !terms.allows_incomplete {
         repository.check_files(manifest)?;
         return failed(format!(
             "{}The copy fails verification, so no backup was made. Check the disks of the nodes and run it again, or accept \
@@ -163,7 +170,7 @@ fn fill(
         ));
     }
     check_gaps(manifest, terms)?;
-    manifest.is_incomplete |= verdict.state != State::Complete;
+    manifest.is_incomplete |= own != State::Complete;
     pace.check().map(|()| verdict)
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use indicatif::HumanBytes;
 
 use crate::error::{BackupError, Result, failed};
+use crate::losses::{self, Loss};
 use crate::manifest::FILES;
 use crate::offloaded::{Access, Tier};
 use crate::pace::Pace;
@@ -73,14 +74,35 @@ pub(crate) fn verify(
     let mut tier = Tier::open(access, &manifest, &repository.runtime)?;
     source::verify_and_mark_corrupt(repository, &mut manifest, pace)?;
     let missing = tier.missing(&manifest)?;
-    let mut verdict = Verdict::of(&manifest, &repository.sizes(&manifest)?, &missing);
     let damage = tier.damage(&manifest, pace)?;
-    if !damage.is_empty() {
-        verdict.state = State::Damaged;
-        verdict.lacks += &damage;
+    let stored = repository.sizes(&manifest)?;
+    let mut sizes = stored.clone();
+    for (log, gaps) in manifest.offloaded.iter().zip(missing.iter().flatten()) {
+        let corrupt = damage
+            .iter()
+            .filter(|one| one.key == log.key())
+            .map(|one| Loss { offsets: one.offsets.clone(), is_corrupt: true });
+        let absent = gaps.iter().map(|gap| Loss { offsets: gap.clone(), is_corrupt: false });
+        losses::replace(log, corrupt.chain(absent), &mut sizes);
+    }
+    let mut verdict = Verdict::of(&manifest, &sizes, &missing);
+    verdict.lacks.extend(damage.into_iter().map(|one| one.line));
+    // Format 1 has no series. Read-only credentials suffice for a verification.
+    if manifest.format > 1
+        && let Err(error) = losses::store(repository, &stored, &sizes)
+    {
+        verdict.lacks += &format!(
+            "Warning: --list and --keep do not know this result until you verify with write access: {error}\n"
+        );
+    }
+    // Earlier releases record no location, and their verification passes without one.
+    let is_unreadable = missing.is_err() && manifest.remote.is_some();
+    if missing.is_err() && !is_unreadable {
+        verdict.lacks +=
+            "Warning: only the backup's own files were checked. Pass --remote to check tiered storage too.\n";
     }
     let summary =
-        if missing.is_err() && verdict.state != State::Damaged { "NOT VERIFIED" } else { verdict.summary() };
+        if is_unreadable && verdict.state != State::Damaged { "NOT VERIFIED" } else { verdict.summary() };
     let newer = newer.last().filter(|_| id.is_none());
     let newer = newer
         .map(|id| format!("Warning: the newer backups up to {id} are INCOMPLETE. Verify one with --id.\n"));
@@ -88,6 +110,6 @@ pub(crate) fn verify(
     let text =
         format!("{newer}{lacks}The backup of {} in {} is {summary}.", manifest.created, repository.shown);
     let is_intact =
-        missing.is_ok() && verdict.state != State::Damaged && manifest.files().all(|file| file.is_checked);
+        !is_unreadable && verdict.state != State::Damaged && manifest.files().all(|file| file.is_checked);
     if is_intact && (was_incomplete || verdict.state == State::Complete) { Ok(text) } else { failed(text) }
 }

@@ -38,6 +38,7 @@ mod founding;
 mod inspect;
 mod layout;
 mod lineage;
+mod losses;
 mod manifest;
 mod merge;
 mod nodes;

@@ -46,7 +46,7 @@ impl Offloaded {
         })
     }
 
-    fn key(&self) -> TopicIdPartition {
+    pub fn key(&self) -> TopicIdPartition {
         TopicIdPartition {
             topic_id: parse_kafka_id(&self.topic_id).unwrap_or_default(),
             partition: self.partition,
@@ -73,6 +73,13 @@ impl Offloaded {
 
 /// For each of a backup's offloaded logs, the offsets that tiered storage lacks. Otherwise why that is unknown.
 pub(crate) type Missing = std::result::Result<Vec<Vec<Range<Offset>>>, String>;
+
+/// A segment that fails its check.
+pub(crate) struct Damage {
+    pub key: TopicIdPartition,
+    pub offsets: Range<Offset>,
+    pub line: String,
+}
 
 /// Tiered storage, as far as a command can read it. Its calls block.
 pub(crate) struct Tier<'a> {
@@ -108,27 +115,29 @@ impl<'a> Tier<'a> {
         Ok(Self { runtime, bucket, is_named: access.url.is_some(), listed: HashMap::new() })
     }
 
-    /// Downloads the segments that [`Self::missing`] has found for a backup, and returns a line for each damaged one.
-    pub fn damage(&self, manifest: &Manifest, pace: Pace<'_>) -> Result<String> {
-        let Ok(bucket) = &self.bucket else { return Ok(String::new()) };
+    /// Downloads the segments that [`Self::missing`] has found for a backup, and returns the damaged ones.
+    pub fn damage(&self, manifest: &Manifest, pace: Pace<'_>) -> Result<Vec<Damage>> {
+        let Ok(bucket) = &self.bucket else { return Ok(Vec::new()) };
         let mut needed = Vec::new();
         for log in &manifest.offloaded {
             let segments = self.listed.get(&log.key()).into_iter().flat_map(|found| log.segments(found));
             needed.extend(segments.filter(|one| one.start < log.offsets.end).map(|one| (log, one)));
         }
         let stage = pace.stage("read from tiered storage", needed.iter().map(|(_, one)| one.bytes).sum());
-        let lines = parallel::map(needed, parallel::TRANSFERS, |(log, segment)| {
+        let damage = parallel::map(needed, parallel::TRANSFERS, |(log, segment)| {
             let reading =
                 bucket.verify(&segment, stage.chunk_bytes() * RANGE_CHUNKS, |bytes| stage.advance(bytes));
             match self.runtime.block_on(reading) {
                 Err(BackupError::Remote(error)) if error.is_damage => {
-                    let records = log.name(std::slice::from_ref(&(segment.start..segment.end)));
-                    Ok(format!("Tiered storage cannot return all of {records}: {error}.\n"))
+                    let offsets = segment.start..segment.end;
+                    let records = log.name(std::slice::from_ref(&offsets));
+                    let line = format!("Tiered storage cannot return all of {records}: {error}.\n");
+                    Ok(Some(Damage { key: log.key(), offsets, line }))
                 }
-                other => other.map(|()| String::new()),
+                other => other.map(|()| None),
             }
         })?;
-        Ok(lines.concat())
+        Ok(damage.into_iter().flatten().collect())
     }
 
     /// After one failure it sends no further requests, each of which could take half a minute.

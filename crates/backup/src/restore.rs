@@ -20,7 +20,7 @@ use crate::repository::Repository;
 use crate::source::{self, Flawed, Placement};
 use crate::target::{NewDataDirectory, STAGING};
 use crate::verdict::{State, Verdict};
-use crate::{defaults, extend, merge, retention, room};
+use crate::{defaults, extend, losses, merge, retention, room};
 use klamm_base::clock::Clock;
 use klamm_base::process::temporary::Temporary;
 use klamm_config::dynamic::FIRST_BACKUP_ATTEMPT;
@@ -169,9 +169,16 @@ fn check_default(repository: &Repository, manifest: &Manifest) -> Result<()> {
     let sizes = repository.sizes(manifest)?;
     let is_complete =
         |id: &&String| repository.manifest(id).is_ok_and(|one| State::of(&one, &sizes) == State::Complete);
-    if State::of(manifest, &sizes) == State::Damaged
+    if State::of(manifest, &sizes) != State::Complete
         && let Some(older) = ids.iter().rfind(is_complete)
     {
+        if State::of_files(manifest, &sizes) != State::Damaged {
+            return failed(format!(
+                "{}Restore the other records of the newest backup in {shown} with --id {chosen}, or the newest complete one \
+                 with --id {older}",
+                Verdict::of(manifest, &sizes, &Ok(Vec::new())).lacks
+            ));
+        }
         return failed(format!(
             "the backup is damaged: {chosen} in {shown}. Restore the newest complete one with --id {older}"
         ));
@@ -225,14 +232,15 @@ fn open_backup(
         Some(_) => Ok(Vec::new()),
         None => Tier::open(access, &manifest, &repository.runtime)?.missing(&manifest)?,
     };
-    for (log, _) in
-        manifest.offloaded.iter().zip(missing.iter().flatten()).filter(|(_, gaps)| !gaps.is_empty())
-    {
+    let sizes = repository.sizes(&manifest)?;
+    let absent = manifest.offloaded.iter().zip(missing.iter().flatten()).filter(|(_, gaps)| !gaps.is_empty());
+    let marked = manifest.offloaded.iter().filter(|log| !losses::of(log, &sizes).is_empty());
+    for log in absent.map(|(log, _)| log).chain(marked) {
         // It must not count as complete.
         partitions
             .retain(|one| (&*one.partition.topic, one.partition.partition) != (&*log.topic, log.partition));
     }
-    let mut verdict = Verdict::of(&manifest, &repository.sizes(&manifest)?, &missing);
+    let mut verdict = Verdict::of(&manifest, &sizes, &missing);
     // A restore marks nothing.
     verdict.state = if is_intact { verdict.state } else { State::Damaged };
     let newer = repository.newer_than(&manifest)?;

@@ -72,8 +72,10 @@ fn stored_list(image: &Image) -> Option<&String> {
 }
 
 fn list_of<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
-    let list = klamm_command::join(names.filter(|name| may_be_tiered(name)), ",");
-    (!list.is_empty()).then(|| if list.len() > LIST_BYTES_MAX { "*".to_owned() } else { list })
+    let names: BTreeSet<_> = names.filter(|name| !name.is_empty()).collect();
+    let list = klamm_command::join(names.iter(), ",");
+    (!list.is_empty())
+        .then(|| if names.contains("*") || list.len() > LIST_BYTES_MAX { "*".to_owned() } else { list })
 }
 
 impl Hold {
@@ -92,7 +94,7 @@ impl Hold {
                 kept.insert(topic.to_string());
             }
         }
-        let list = list_of(image.topics.iter().map(|topic| &*topic.name));
+        let list = list_of(image.topics.iter().map(|topic| &*topic.name).filter(|name| may_be_tiered(name)));
         set_for_cluster(image, RETENTION_HOLD, list.as_deref())?;
         Ok(Self { restored_ms: now_ms, list, remote, kept })
     }
@@ -114,8 +116,25 @@ impl Hold {
         let _ = layout::remove(&data.join(AGES));
     }
 
-    /// Returns the list of the topics in which the first check of retention would delete something.
+    /// Returns the list to store; `None` leaves the node's file in charge. A stored list overrides the file's, so it
+    /// includes that.
     pub fn needed(
+        &self,
+        image: &Image,
+        logs: &LogManager,
+        config: &BrokerConfig,
+        now_ms: TimestampMs,
+    ) -> Option<String> {
+        if self.kept.contains("*") {
+            return Some("*".to_owned());
+        }
+        let expiring = self.expiring(image, logs, config, now_ms)?;
+        let (file, _) = config.with_stored(&BTreeMap::new(), &BTreeMap::new());
+        list_of(expiring.split(',').chain(file.held_topics()))
+    }
+
+    /// Returns the list of the topics in which the first check of retention would delete something.
+    fn expiring(
         &self,
         image: &Image,
         logs: &LogManager,
@@ -124,7 +143,7 @@ impl Hold {
     ) -> Option<String> {
         // The restore has renewed the committed offsets. Consumers get at least half of their retention time to return.
         let is_late = now_ms - self.restored_ms > i64::from(config.offsets_retention_minutes) * 60_000 / 2;
-        if is_late || self.kept.contains("*") {
+        if is_late {
             return self.list.clone();
         }
         let (none, check_ms) = (BTreeMap::new(), now_ms.saturating_add(config.log_initial_task_delay_ms));
@@ -148,7 +167,11 @@ impl Hold {
             self.kept.contains(&*topic.name) || topic.partitions().any(|(number, _)| expires(number))
         });
         let held: BTreeSet<_> = config.held_topics().collect();
-        list_of(needed.map(|topic| &*topic.name).filter(|name| held.contains(name) || held.contains("*")))
+        list_of(
+            needed
+                .map(|topic| &*topic.name)
+                .filter(|name| may_be_tiered(name) && (held.contains(name) || held.contains("*"))),
+        )
     }
 }
 

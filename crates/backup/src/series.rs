@@ -260,13 +260,14 @@ impl<'a> Run<'a> {
     }
 
     /// Deletes all but the newest `keep` backups and the newest complete one, and then all files without a backup. Damaged
-    /// backups displace only each other, and those of a rival stay. Returns the number of deleted backups.
+    /// backups displace only each other, as do those with a loss in tiered storage, and those of a rival stay.
+    /// Returns the number of deleted backups.
     pub fn prune(&self, keep: Option<usize>, writer: &Writer) -> Result<usize> {
         let (repository, keep) = (self.repository, keep.unwrap_or(usize::MAX));
         let files = repository.runtime.block_on(repository.bucket()?.list_written(FILES))?;
         let sizes = repository.list(FILES)?;
         let (mut used, mut expired) = (HashSet::<String>::new(), Vec::new());
-        let (mut intact, mut damaged, mut has_complete) = (0, 0, false);
+        let (mut intact, mut damaged, mut with_loss, mut has_complete) = (0, 0, 0, false);
         let mut spared = writer.spared(manifest::second_of(&self.id).unwrap_or(0) * 1_000);
         for id in repository.ids()?.into_iter().rev() {
             if intact >= keep && has_complete && spared.is_empty() && writer.rival.is_none() {
@@ -277,6 +278,10 @@ impl<'a> Run<'a> {
             let is_kept = match State::of(&manifest, &sizes) {
                 _ if writer.rival.is_some() && !writer.lineage.includes(&id, &manifest.writer.lineage) => {
                     true
+                }
+                state if state != State::of_files(&manifest, &sizes) => {
+                    with_loss += 1;
+                    intact < keep && with_loss <= keep
                 }
                 State::Damaged => {
                     damaged += 1;

@@ -2,22 +2,32 @@
 
 use std::collections::BTreeMap;
 
+use crate::losses;
 use crate::manifest::Manifest;
 use crate::offloaded::Missing;
 use klamm_metadata::recover::ShortList;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// From best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum State {
     Complete,
     /// It lacks records, or tiered storage does.
     Incomplete,
-    /// A file is missing, or has failed a verification.
+    /// A file is missing, or a file or tiered segment has failed a verification.
     Damaged,
 }
 
 impl State {
-    /// The state of a backup apart from tiered storage. `sizes` are those of the repository's objects.
+    /// The state of a backup, as far as the repository records it. `sizes` are those of its objects.
     pub fn of(manifest: &Manifest, sizes: &BTreeMap<String, u64>) -> Self {
+        let losses = manifest.offloaded.iter().flat_map(|log| losses::of(log, sizes));
+        losses
+            .map(|loss| if loss.is_corrupt { Self::Damaged } else { Self::Incomplete })
+            .fold(Self::of_files(manifest, sizes), Self::max)
+    }
+
+    /// The part of [`Self::of`] that does not depend on tiered storage.
+    pub fn of_files(manifest: &Manifest, sizes: &BTreeMap<String, u64>) -> Self {
         match (manifest.files().all(|file| file.seems_intact(sizes)), manifest.is_incomplete) {
             (false, _) => Self::Damaged,
             (true, true) => Self::Incomplete,
@@ -68,7 +78,7 @@ impl Verdict {
         match missing {
             _ if names.is_empty() => {}
             Ok(_) => {
-                verdict.state = if state == State::Complete { State::Incomplete } else { state };
+                verdict.state = state.max(State::Incomplete);
                 verdict.lacks +=
                     &format!("These records are neither in the backup nor in tiered storage: {list}.\n");
             }
@@ -76,6 +86,19 @@ impl Verdict {
                 verdict.is_verified = false;
                 verdict.lacks += &format!("These records are only in tiered storage: {list}. {reason}.\n");
             }
+        }
+        let marked = manifest.offloaded.iter().filter_map(|log| {
+            let mut ranges: Vec<_> = losses::of(log, sizes).into_iter().map(|loss| loss.offsets).collect();
+            ranges.sort_unstable_by_key(|range| range.start);
+            (!ranges.is_empty()).then(|| log.name(&ranges))
+        });
+        let marked: Vec<_> = marked.filter(|name| missing.is_err() || !names.contains(name)).collect();
+        if !marked.is_empty() {
+            verdict.lacks += &format!(
+                "These records in tiered storage have failed verification: {}. Put intact segments back and run klamm backup \
+                 --verify, or give the records up with klamm delete-records.\n",
+                ShortList(&marked)
+            );
         }
         verdict
     }

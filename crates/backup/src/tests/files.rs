@@ -147,6 +147,24 @@ fn the_first_start_releases_only_topics_in_which_nothing_has_expired() {
 }
 
 #[test]
+fn the_hold_includes_that_of_the_file_and_keeps_a_wildcard() {
+    for (backed, file, expected) in [("", "young", "orders,young"), ("", "*", "*"), ("*", "young", "*")] {
+        let running = Running::new();
+        if !backed.is_empty() {
+            alter(&running, &running.node, RETENTION_HOLD, ConfigOp::Set(backed.to_owned()));
+        }
+        report_of(&running);
+        let data = running.path("restored");
+        let node = running.runtime.block_on(Node::start_with(&data, &[(RETENTION_HOLD, file)]));
+        let (image, config) = (node.metadata.image(), node.metadata.broker_config());
+        let hold = crate::Hold::pending(&data, &image).unwrap();
+        for now_ms in [30 * 86_400_000, i64::MAX / 2] {
+            assert_eq!(hold.needed(&image, &node.logs, &config, now_ms).as_deref(), Some(expected));
+        }
+    }
+}
+
+#[test]
 fn a_lack_of_space_is_found_before_the_download() {
     let running = Running::new();
     let ask = |_, request| {

@@ -191,3 +191,15 @@ fn checkpoints_are_released_before_pruning() {
     };
     running.backup_through(&ask).unwrap();
 }
+
+#[test]
+fn pruning_leaves_a_directory_that_was_restored_into_the_location() {
+    let running = Running::new();
+    running.backup(FREELY).unwrap();
+    for name in ["backup/node-1", "backup/files/20200101T000000Z", "backup/manifests/copy"] {
+        running.restore_to(name, None, false, FREELY).unwrap();
+        let before = contents(&running.path(name));
+        assert!(running.backup_on(keep(1)).unwrap().contains("1 older backup(s) were deleted"));
+        assert!(contents(&running.path(name)) == before, "{name}");
+    }
+}

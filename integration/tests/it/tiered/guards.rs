@@ -230,21 +230,78 @@ fn backup_of_tiered_records() -> tempfile::TempDir {
     scratch
 }
 
+fn only_segment(bucket: &std::path::Path) -> std::path::PathBuf {
+    let children = |path| fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut objects = children(bucket.to_owned()).flat_map(children).flat_map(children);
+    objects.find(|path| path.extension().is_some_and(|end| end == "log")).expect("a segment")
+}
+
+#[test]
+fn a_backup_with_a_lost_segment_displaces_no_intact_one_until_the_segment_verifies() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let root = scratch.path().display();
+    let node = start_on(&format!("{root}/bucket"), &scratch.path().join("original"), &[]);
+    let backup = |options: &str| tool(node.bootstrap(), &format!("backup {root}/backup {options}"), "");
+    let inspect = |option: &str| klamm(&format!("backup {root}/backup {option}"), "", &[]);
+    let states = || {
+        let list = inspect("--list").success().stdout;
+        list.lines().skip(1).filter_map(|row| row.split_whitespace().nth(2)).collect::<Vec<_>>().join(" ")
+    };
+    create_tiered(node.bootstrap(), "");
+    backup("--keep 2").success().contains("complete");
+    tier(node.bootstrap(), "a");
+    backup("--keep 2").success().contains("only in tiered storage");
+    let segment = only_segment(&scratch.path().join("bucket"));
+    let intact = fs::read(&segment).expect("its batches");
+    let check = |expected: &str| {
+        assert_eq!((inspect("--verify").code, backup("--keep 1").code), (1, 1));
+        backup("--keep 1 --allow-incomplete").success().contains("1 older backup(s) were deleted");
+        assert_eq!(states(), expected);
+        let refusal = klamm(&format!("restore {root}/backup --data-dir {root}/copy"), "", &[]).stderr;
+        assert!(refusal.contains("orders-0 at the offsets 0 to 0") && refusal.contains("--id"), "{refusal}");
+    };
+    let mut bytes = intact.clone();
+    *bytes.last_mut().expect("a record") ^= 1;
+    fs::write(&segment, bytes).expect("a write");
+    check("complete DAMAGED");
+    fs::remove_file(&segment).expect("a removal");
+    check("complete INCOMPLETE");
+    fs::write(&segment, intact).expect("a write");
+    inspect("--verify").success().contains("complete and verified");
+    backup("--keep 1").success().contains("2 older backup(s) were deleted");
+    assert_eq!(states(), "complete");
+}
+
+#[test]
+fn a_backup_that_records_no_tiered_location_passes_with_a_warning() {
+    let scratch = backup_of_tiered_records();
+    let root = scratch.path().display();
+    for entry in fs::read_dir(scratch.path().join("backup/manifests")).expect("manifests").flatten() {
+        let text = fs::read_to_string(entry.path()).expect("a manifest");
+        fs::write(entry.path(), text.replace("\"remote\":", "\"unknown\":")).expect("a write");
+    }
+    let report = klamm(&format!("backup {root}/backup --verify"), "", &[]).success().stdout;
+    assert!(report.contains("Pass --remote") && !report.contains("verified"), "{report}");
+    klamm(&format!("backup {root}/backup --verify --remote {root}/bucket"), "", &[])
+        .success()
+        .contains("complete and verified");
+}
+
 #[test]
 fn a_backup_is_verified_only_if_its_tiered_records_are_readable() {
     let scratch = backup_of_tiered_records();
     let (root, bucket) = (scratch.path().display(), scratch.path().join("bucket"));
     let verify = || klamm(&format!("backup {root}/backup --verify"), "", &[]);
     verify().success().contains("complete and verified");
-    let children = |path| fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut objects = children(bucket.clone()).flat_map(children).flat_map(children);
-    let segment = objects.find(|path| path.extension().is_some_and(|end| end == "log")).expect("a segment");
+    let segment = only_segment(&bucket);
     let mut bytes = fs::read(&segment).expect("its batches");
     *bytes.last_mut().expect("a record") ^= 1;
     fs::write(segment, bytes).expect("a write");
-    let damaged = verify();
-    fs::remove_dir_all(bucket).expect("a removal");
+    let moved = scratch.path().join("moved");
+    fs::rename(&bucket, &moved).expect("a move");
     let unreadable = verify();
+    fs::rename(moved, bucket).expect("a move");
+    let damaged = verify();
     assert_eq!((damaged.code, unreadable.code), (1, 1));
     assert!(damaged.stderr.contains("all of orders-0 at the offsets 0 to 0"), "{}", damaged.stderr);
     assert!(unreadable.stderr.contains("NOT VERIFIED"), "{}", unreadable.stderr);
