@@ -11,6 +11,8 @@ use klamm_base::types::NodeId;
 const NAMES_MAX: usize = 5;
 const CRITICAL: &str = "critical";
 const WARNING: &str = "warning";
+/// Identifies [`Kind::OfflinePartitions`] in a report, which has no kinds, so it must not change.
+const NO_LEADER: &str = "Partitions have no leader: ";
 const CATCH_UP: &str = "Bring back the replicas that are out of sync.";
 const AWAIT_LEADER: &str = "Their brokers are running. Wait until those are ready. If that does not help, check that they \
                             have the listener that clients use, and read their logs and that of the active controller.";
@@ -70,9 +72,9 @@ kinds! {
 }
 
 impl Kind {
-    /// True if any client can find it in a Metadata response, also of Apache Kafka.
+    /// True if a Metadata response, also of Apache Kafka, tells all about it. It does not tell why a leader is missing.
     pub fn is_in_metadata(self) -> bool {
-        matches!(self, Self::OfflinePartitions | Self::UnderReplicated)
+        self == Self::UnderReplicated
     }
 
     /// True if it is about a failure that has not happened.
@@ -83,6 +85,22 @@ impl Kind {
     pub fn found(self, cause: String, fix: &str) -> Finding {
         let problem = Problem { is_critical: self.labels()[1] == CRITICAL, cause, fix: fix.to_owned() };
         Finding { kind: self, title: String::new(), problem }
+    }
+}
+
+impl Problem {
+    pub fn is_about_offline_partitions(&self) -> bool {
+        self.cause.starts_with(NO_LEADER)
+    }
+
+    /// Points the advised command at `address`. A node names its inter-broker listener, which a client may not reach.
+    #[must_use]
+    pub fn through(&self, address: &str) -> Self {
+        const OPTION: &str = "--bootstrap-server ";
+        let fix = self.fix.split_once(OPTION).and_then(|(before, rest)| {
+            Some(format!("{before}{OPTION}{address} {}", rest.split_once(' ')?.1))
+        });
+        Self { fix: fix.unwrap_or_else(|| self.fix.clone()), ..self.clone() }
     }
 }
 
@@ -142,7 +160,7 @@ pub struct Replication<'a> {
     pub has_leader: bool,
     pub replicas: &'a [NodeId],
     pub isr: &'a [NodeId],
-    /// Replicas whose brokers are down.
+    /// Replicas whose brokers are down, or have lost their logs.
     pub offline: &'a [NodeId],
     /// `min.insync.replicas` of its topic.
     pub min_isr: usize,
@@ -209,7 +227,7 @@ impl<'a> Partitions<'a> {
         let mut found = Vec::new();
         if !leaderless.is_empty() {
             let (owners, election) = (ids(&self.owners), unclean_election(address));
-            let cause = format!("Partitions have no leader: {leaderless}.");
+            let cause = format!("{NO_LEADER}{leaderless}.");
             let fix = if owners.is_empty() {
                 AWAIT_LEADER.to_owned()
             } else {
@@ -272,6 +290,21 @@ mod tests {
             .chain(partitions.risks())
             .map(|one| one.problem.cause)
             .collect()
+    }
+
+    #[test]
+    fn a_reported_lack_of_leaders_is_recognized_and_gets_the_address_of_the_client() {
+        for offline in [&[][..], &[1]] {
+            let mut partitions = Partitions::default();
+            partitions.add(
+                "t",
+                0,
+                Replication { has_leader: false, replicas: &[1], isr: &[], offline, min_isr: 1 },
+            );
+            let [inner, outer] = ["inner:1", "outer:2"].map(|at| partitions.failures(at).remove(0).problem);
+            assert!(inner.is_about_offline_partitions());
+            assert_eq!(inner.through("outer:2"), outer);
+        }
     }
 
     #[test]

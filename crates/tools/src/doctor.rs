@@ -212,7 +212,11 @@ async fn examine(address: &Address, options: &PeerOptions, reports: &mut Reports
             Err(problem) => problems.push(problem),
         }
     }
-    for (node, report) in join_all(asked).await {
+    let mut offline = Vec::new();
+    for (node, mut report) in join_all(asked).await {
+        if let Ok(Some(report)) = &mut report {
+            offline.extend(report.cluster_problems.extract_if(.., |one| one.is_about_offline_partitions()));
+        }
         reports.add(node, report);
     }
     let members = first.members().await;
@@ -231,7 +235,7 @@ async fn examine(address: &Address, options: &PeerOptions, reports: &mut Reports
         });
     }
     let (topics, mut members) = (&first.metadata.topics, members.unwrap_or_default());
-    if has_running_offline_replica(topics, &members) {
+    if offline.is_empty() && has_running_offline_replica(topics, &members) {
         // A broker that has just stopped still counts as running.
         options.clock.sleep_for(FETCHES_WITHIN_MS.into()).await;
         members = first.members().await.unwrap_or_default();
@@ -241,7 +245,10 @@ async fn examine(address: &Address, options: &PeerOptions, reports: &mut Reports
         let kind = (cluster.to_owned(), found.kind);
         if !reports.kinds.contains(&kind) {
             reports.kinds.push(kind);
-            problems.push(Problem::with_prefix("", &found.problem));
+            // Only a node knows whether a running broker has lost its log.
+            let known = offline.first().filter(|_| found.kind == problems::Kind::OfflinePartitions);
+            let known = known.map(|one| one.through(&address.to_string()));
+            problems.push(Problem::with_prefix("", known.as_ref().unwrap_or(&found.problem)));
         }
     }
     if problems.is_empty() && of_partitions.is_empty() {

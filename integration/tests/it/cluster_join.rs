@@ -116,3 +116,34 @@ fn a_registered_broker_with_the_id_of_a_static_voter_starts_and_reports_that_it_
         String::from_utf8_lossy(&done.stdout).find("on node 3: The node has the id of a static voter")
     });
 }
+
+#[test]
+fn a_new_broker_does_not_get_the_id_of_a_stopped_controller() {
+    for (voters, why) in
+        [(Voters::Initial, "a controller, which"), (Voters::Fixed, "a voter of a static quorum")]
+    {
+        let is_static = matches!(voters, Voters::Fixed);
+        let layout = Layout { roles: vec!["controller"; 3], ..Layout::three(Kind::Klamm, voters) };
+        let mut cluster = Cluster::start(layout.with_extra_nodes(1, Kind::Klamm, "broker"));
+        let cluster_id = cluster.routes().cluster_id().expect("an id");
+        cluster.terminate(3);
+        let [one, two] = [1, 2].map(|id| cluster.node(id).controller_address());
+        let quorum = if is_static {
+            format!("voters=1@{one},2@{two}")
+        } else {
+            format!("bootstrap.servers={one},{two}")
+        };
+        let (file, data) = (cluster.scratch().join("new.properties"), cluster.scratch().join("new"));
+        let keys = format!(
+            "process.roles=broker\nnode.id=3\ncontroller.listener.names=CONTROLLER\ncontroller.quorum.{quorum}\nlog.dirs={}\n",
+            data.display()
+        );
+        fs::write(&file, keys).expect("the directory is ours");
+        let config = format!("--config={}", file.display());
+        let formatted =
+            Command::new(binary()).args(["format", "--cluster-id", &cluster_id, &config]).output();
+        assert!(formatted.as_ref().is_ok_and(|done| done.status.success()), "{formatted:?}");
+        let refused = Klamm::spawn_in(&data, &[&config]).expect_err("the id is taken");
+        assert!(refused.stderr.contains(&format!("node.id 3 belongs to {why}")), "{refused:?}");
+    }
+}

@@ -196,3 +196,39 @@ fn clients_are_told_how_to_log_in() {
     let file = file.display().to_string();
     has(&doctor(&[broker.bootstrap(), "--command-config", &file], 0), &["All is well"]);
 }
+
+#[test]
+fn a_voter_without_the_controller_role_starts_and_is_not_in_sync() {
+    let mut cluster = Cluster::start(Layout::three(Kind::Klamm, Voters::Initial));
+    cluster.terminate(3);
+    let listeners = format!("listeners=PLAINTEXT://{}", cluster.node(3).address());
+    cluster.node_mut(3).options = ["process.roles=broker", &listeners, &format!("advertised.{listeners}")]
+        .map(|setting| format!("--override={setting}"))
+        .into();
+    cluster.launch(3);
+    let url = format!("{}/readyz?include=in-sync", cluster.node(3).admin_url());
+    cluster.until("the reason", |_| {
+        http::call("GET", &url, None).ok()?.body.find("without the controller role")
+    });
+    await_problem(&mut cluster, 3, "not_voter", 1);
+}
+
+#[test]
+fn an_unclean_election_is_advised_if_the_last_in_sync_replica_has_lost_its_disk() {
+    let layout = Layout { roles: vec!["controller"], ..Layout::one(Kind::Klamm).quick() };
+    let mut cluster = Cluster::start(layout.with_extra_nodes(2, Kind::Klamm, "broker"));
+    cluster.routes().create_topic("t", 1, 2, &[("min.insync.replicas", "1")]);
+    cluster.terminate(2);
+    cluster.kill9(3);
+    cluster.replace_disk(3);
+    cluster.launch(2);
+    cluster.launch(3);
+    cluster.await_brokers();
+    cluster.until("the outage", |cluster| {
+        (cluster.routes_to([3]).partitions("t")?.first()?.leader < 0).then_some(())
+    });
+    await_problem(&mut cluster, 3, "node_down", 0);
+    let shown = doctor(&[&cluster.node(3).address()], 1);
+    has(&shown, &["original data: 3.", &format!("{} --election-type unclean", cluster.node(3).address())]);
+    assert_eq!(shown.matches("no leader").count(), 1, "{shown}");
+}

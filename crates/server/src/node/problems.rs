@@ -36,7 +36,8 @@ pub fn of_cluster(broker: &BrokerHandles, sees: Sees<'_>) -> Vec<Finding> {
         let min_isr = min_isr(&image, topic, config.min_insync_replicas);
         for (index, one) in topic.partitions() {
             let (has_leader, replicas, isr) = (is_up(one.serving_leader()), &one.replicas, &one.isr);
-            let offline = &replicas.iter().copied().filter(|id| !is_up(*id)).collect::<Vec<_>>();
+            let is_offline = |id: &_| !is_up(*id) || !image.may_have_log(one, *id);
+            let offline = &replicas.iter().copied().filter(is_offline).collect::<Vec<_>>();
             partitions.add(&topic.name, index, Replication { has_leader, replicas, isr, offline, min_isr });
         }
     }

@@ -98,7 +98,7 @@ pub fn why_not_in_sync(image: &Image, node: NodeId, default_min_isr: i32) -> Opt
 
 /// Reason why a rolling restart has to wait for this controller: the quorum cannot count on its vote.
 pub fn why_not_voting(broker: &BrokerHandles) -> Option<String> {
-    let found = vote::missing(broker).filter(|_| broker.metadata.broker_config().roles().controller)?;
+    let found = vote::awaited(broker)?;
     Some(format!("this controller does not vote. {} {}", found.problem.cause, found.problem.fix))
 }
 

@@ -14,6 +14,7 @@ pub mod own_address;
 pub(crate) mod peers;
 pub(crate) mod reachability;
 pub mod retirement;
+mod standing;
 pub(crate) mod streams_topics;
 pub mod vote;
 pub(crate) mod voter_watch;

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use tokio_util::task::TaskTracker;
 
 use super::retirement;
+use super::standing::{self, Holder, Mismatch, Start};
 use super::voter_watch::{self, Unknown};
 use crate::node::{BrokerHandles, StartError};
 use klamm_activity::problems::{Finding, Kind};
 use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::StorageError;
 use klamm_base::types::NodeId;
+use klamm_client::admin::members::Members;
 use klamm_config::listener::host_port;
 use klamm_metadata::{Image, Metadata};
 use klamm_quorum::Voter;
@@ -34,22 +36,25 @@ impl Claim {
 /// Waits until no running voter has this node's id, and starts to watch the voters.
 ///
 /// # Errors
-/// The id belongs to a voter that keeps running, or to a static one.
+/// The id belongs to a voter that keeps running, or to one that this new broker cannot replace.
 pub async fn claim(handles: &Arc<BrokerHandles>, tasks: &TaskTracker) -> Result<Claim, StartError> {
     let (metadata, config) = (&handles.metadata, handles.metadata.broker_config());
-    let registered = metadata.image().brokers.get(&handles.node_id).cloned();
-    let is_registered = |directory| registered.as_ref().is_some_and(|one| !one.has_other_disk(&[directory]));
-    let is_broker = config.roles().broker;
-    // A broker that has served under its id keeps starting, and reports the conflict as a problem.
-    let is_new_broker = is_broker && !is_registered(metadata.directory_id());
-    if is_new_broker && lacks_voters(metadata) {
-        check_not_static(handles).await?;
-    }
-    // Between two brokers, the registration decides.
-    let is_contested =
-        other_voter(metadata).is_some_and(|other| !(is_broker && is_registered(other.key.directory_id)));
-    if is_contested && (is_new_broker || config.controller_quorum_auto_join_enable) {
-        await_stop_of_other(handles).await?;
+    let (id, is_broker) = (handles.node_id, config.roles().broker);
+    let is_new = is_broker && !is_registered(metadata, metadata.directory_id());
+    let members =
+        if is_new && is_unlisted(metadata) { await_members(handles).await? } else { Members::default() };
+    match compare(metadata, &members, is_new) {
+        (Start::Refuse, Some(Mismatch::StaticId)) => return Err(static_id_refusal(id)),
+        (Start::Refuse, _) => {
+            return Err(StartError::Join(format!(
+                "node.id {id} belongs to a controller, which a node with process.roles=broker cannot replace. Choose another \
+                 id and an empty data directory. If that controller is gone for good, you can instead remove it first with \
+                 `klamm metadata-quorum remove-controller`"
+            )));
+        }
+        (Start::AwaitIfJoining, _) if !config.controller_quorum_auto_join_enable => {}
+        (Start::Await | Start::AwaitIfJoining, _) => await_stop_of_other(handles).await?,
+        (Start::Proceed, _) => {}
     }
 
     let stopping = &handles.stopping;
@@ -75,30 +80,18 @@ pub fn static_id_refusal(id: NodeId) -> StartError {
 
 /// Says why this node lacks the vote that it has asked for, or that belongs to its id.
 pub(crate) fn missing(handles: &BrokerHandles) -> Option<Finding> {
-    let (metadata, quorum) = (&handles.metadata, handles.metadata.quorum());
+    let quorum = handles.metadata.quorum();
     let (cause, fix) = if quorum.is_joining() {
         (
             "The node is not a voter yet, so the quorum survives fewer failures.",
             "If that lasts, check that the other nodes reach its advertised address.",
         )
-    } else if other_voter(metadata).is_some() {
-        (
-            "Another data directory has this node's vote, so the quorum survives fewer failures.",
-            "Restart this node with --join and the address of another one.",
-        )
+    } else if let Some(mismatch) = mismatch(handles) {
+        mismatch.cause_and_fix()
     } else if quorum.is_catching_up() {
         (
             "The node does not vote until it has caught up, as its disk is new or has lost writes.",
             "If that lasts, start the other voters.",
-        )
-    } else if lacks_voters(metadata)
-        && handles.activity.voters.lock().members.is_static_voter(handles.node_id)
-    {
-        (
-            "The node has the id of a static voter, so it counts toward commits, but it cannot vote. An election can fail or \
-             lose metadata.",
-            "If it replaces that voter, restart it on the same data directory with the voter's server.properties and address. \
-             Otherwise move its partitions to a broker with another id, and stop it.",
         )
     } else {
         return None;
@@ -106,21 +99,53 @@ pub(crate) fn missing(handles: &BrokerHandles) -> Option<Finding> {
     Some(Kind::NotVoter.found(cause.to_owned(), fix))
 }
 
-/// True in a static quorum without `controller.quorum.voters`, where only the leader can name the voters.
-fn lacks_voters(metadata: &Metadata) -> bool {
-    metadata.quorum().status().is_some_and(|status| status.voters == 0)
+/// As [`missing`], except for a broker that only shares a voter's id: waiting for it would not help the quorum.
+pub(crate) fn awaited(handles: &BrokerHandles) -> Option<Finding> {
+    missing(handles).filter(|_| mismatch(handles) != Some(Mismatch::SharedId))
 }
 
-/// Covers a formatted directory, which skips the checks of a join.
-async fn check_not_static(handles: &BrokerHandles) -> Result<(), StartError> {
+fn mismatch(handles: &BrokerHandles) -> Option<Mismatch> {
+    let members = handles.activity.voters.lock().members.clone();
+    compare(&handles.metadata, &members, false).1
+}
+
+/// The log names the voters of a dynamic quorum, and the leader's `members` those of a static one.
+fn compare(metadata: &Metadata, members: &Members, is_new: bool) -> (Start, Option<Mismatch>) {
+    let (id, roles) = (metadata.node_id(), metadata.broker_config().roles());
+    let holder = match (other_voter(metadata), metadata.quorum().stored_voters()) {
+        (Some(other), _) if roles.broker && is_registered(metadata, other.key.directory_id) => {
+            Holder::Predecessor
+        }
+        (Some(_), _) => Holder::OtherDirectory,
+        (None, Some(voters)) if voters.0.contains_key(&id) => Holder::ThisDirectory,
+        (None, None) if members.is_static_voter(id) => Holder::Static,
+        (None, _) => Holder::Nobody,
+    };
+    standing::compare(holder, roles.controller && !is_unlisted(metadata), is_new)
+}
+
+/// True if a broker has registered under this node's id from `directory`.
+fn is_registered(metadata: &Metadata, directory: uuid::Uuid) -> bool {
+    metadata.image().brokers.get(&metadata.node_id()).is_some_and(|one| !one.has_other_disk(&[directory]))
+}
+
+/// True in a static quorum if this node's `controller.quorum.voters` lacks its id. The leader's list may still have it.
+pub(super) fn is_unlisted(metadata: &Metadata) -> bool {
+    let quorum = metadata.quorum();
+    quorum.status().is_some()
+        && quorum.stored_voters().is_none()
+        && !quorum.is_only_voter()
+        && metadata.broker_config().quorum_voters().iter().all(|voter| voter.id != metadata.node_id())
+}
+
+/// Empty if this node may not ask.
+async fn await_members(handles: &BrokerHandles) -> Result<Members, StartError> {
     let (config, clock) = (handles.metadata.broker_config(), &handles.clock);
     let deadline_ms = clock.monotonic_ms() + i64::from(config.initial_broker_registration_timeout_ms);
     loop {
         match voter_watch::ask(handles, config.controller_quorum_fetch_timeout_ms.into()).await {
-            Ok(members) if members.is_static_voter(handles.node_id) => {
-                return Err(static_id_refusal(handles.node_id));
-            }
-            Ok(_) | Err(Unknown::Denied) => return Ok(()),
+            Ok(members) => return Ok(members),
+            Err(Unknown::Denied) => return Ok(Members::default()),
             Err(Unknown::NoAnswer) if clock.monotonic_ms() >= deadline_ms => {
                 return Err(StartError::Registration);
             }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::vote;
 use crate::node::BrokerHandles;
 use klamm_activity::problems::{Finding, Kind};
 use klamm_base::clock::MonotonicClock as _;
@@ -89,13 +90,14 @@ pub(super) async fn run(handles: Arc<BrokerHandles>) {
     }
 }
 
-/// True unless all other voters are known to be brokers.
+/// True unless this node knows all voters, and the others are brokers.
 fn needs_leader(metadata: &Metadata, image: &Image) -> bool {
     let configured = || metadata.broker_config().quorum_voters().iter().map(|voter| voter.id).collect();
     let voters: BTreeSet<_> =
         metadata.quorum().stored_voters().map_or_else(configured, |voters| voters.ids());
     !metadata.quorum().is_only_voter()
         && (voters.is_empty()
+            || vote::is_unlisted(metadata)
             || voters.iter().any(|id| *id != metadata.node_id() && !image.brokers.contains_key(id)))
 }
 
