@@ -83,7 +83,7 @@ mod tests {
 
     fn log(partition: i32, offsets: &Range<Offset>) -> Offloaded {
         let fields = serde_json::json!({"topic": "t", "topic_id": "", "partition": partition, "offsets": offsets, "epochs": []});
-        serde_json::from_value(fields).unwrap()
+        serde_json::from_value(fields).expect("valid fields")
     }
 
     #[test]

@@ -275,11 +275,12 @@ impl<'a> Run<'a> {
                 continue;
             }
             let manifest = kept_manifest(repository, &id)?;
-            let is_kept = match State::of(&manifest, &sizes) {
+            let state = State::of(&manifest, &sizes);
+            let is_kept = match state {
                 _ if writer.rival.is_some() && !writer.lineage.includes(&id, &manifest.writer.lineage) => {
                     true
                 }
-                state if state != State::of_files(&manifest, &sizes) => {
+                State::Damaged | State::Incomplete if state != State::of_files(&manifest, &sizes) => {
                     with_loss += 1;
                     intact < keep && with_loss <= keep
                 }
@@ -287,7 +288,7 @@ impl<'a> Run<'a> {
                     damaged += 1;
                     intact < keep && damaged <= keep
                 }
-                state @ (State::Complete | State::Incomplete) => {
+                State::Complete | State::Incomplete => {
                     intact += 1;
                     let is_complete = state == State::Complete;
                     let is_spared = is_complete

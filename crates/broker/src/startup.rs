@@ -17,7 +17,6 @@ use crate::{
     write_buffer,
 };
 use klamm_base::clock::{Clock, StoryClock};
-use klamm_base::platform::memory_limit;
 use klamm_base::process::temporary::Temporary;
 use klamm_config::BrokerConfig;
 use klamm_config::meta_properties::StoreOptions;
@@ -182,13 +181,7 @@ impl Startup {
         let Prepared { settings, is_new, voters, listeners, admin, certificates, console } = prepared;
         let remote = remote::Prepared::new(&settings.config, self.faults.is_some())?;
         let config = Arc::new(settings.config);
-        let buffer_bytes = write_buffer::bytes(config.number(write_buffer::KEY), memory_limit())?;
-        if self.memory.is_some() && config.number(write_buffer::KEY).is_some() {
-            klamm_base::warn!(
-                key = write_buffer::KEY,
-                "key has no effect, as this broker keeps its data in memory"
-            );
-        }
+        let buffer_bytes = write_buffer::budget(&config, self.memory.is_some())?;
         let (data, temporary) = match settings.data {
             DataDirectory::Kept(path) => (path, None),
             DataDirectory::Temporary(parent) => {

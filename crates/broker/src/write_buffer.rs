@@ -1,15 +1,24 @@
 //! Chooses the memory budget for writes that await a flush.
 
-use klamm_config::ConfigError;
+use klamm_base::platform::memory_limit;
+use klamm_config::{BrokerConfig, ConfigError};
 
-pub(crate) const KEY: &str = "klamm.log.write.buffer.bytes";
+const KEY: &str = "klamm.log.write.buffer.bytes";
 const BYTES_MIN: u64 = 48 << 20;
 const DEFAULT_BYTES_MAX: u64 = 128 << 20;
 /// The default is at most this fraction of the memory limit, as the WAL takes as much again in the page cache.
 const DEFAULT_DIVISOR: u64 = 8;
 
+pub(crate) fn budget(config: &BrokerConfig, is_in_memory: bool) -> Result<u64, ConfigError> {
+    let configured = config.number(KEY);
+    if is_in_memory && configured.is_some() {
+        klamm_base::warn!(key = KEY, "key has no effect, as this broker keeps its data in memory");
+    }
+    bytes(configured, memory_limit())
+}
+
 /// Returns the budget, given the value of [`KEY`] and the memory limit of the process.
-pub(crate) fn bytes(configured: Option<i64>, memory_limit: Option<u64>) -> Result<u64, ConfigError> {
+fn bytes(configured: Option<i64>, memory_limit: Option<u64>) -> Result<u64, ConfigError> {
     let limit = memory_limit.unwrap_or(u64::MAX);
     match configured.map(i64::unsigned_abs) {
         None => Ok(DEFAULT_BYTES_MAX.min(limit / DEFAULT_DIVISOR)),
