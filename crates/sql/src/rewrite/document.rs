@@ -115,6 +115,19 @@ impl<'a> Document<'a> {
         self.lead() < 0 && texts.collect::<BTreeSet<_>>().len() > 1
     }
 
+    /// True if the values convert to numbers, apart from blanks.
+    pub fn has_only_numbers(&self) -> bool {
+        self.kinds() & (NUMERALS | seen::CODE) != 0
+            && self.kinds() & TIMES == 0
+            && self.0.iter().filter_map(|part| part.seen).all(|seen| seen.texts.is_empty())
+    }
+
+    /// True if one field has both text and numbers or their strings.
+    pub fn has_text_among_numbers(&self) -> bool {
+        let mut fields = self.0.iter().map(Part::kinds);
+        fields.any(|kinds| kinds & (NUMBERS | NUMERALS) != 0 && kinds & (BLANK | WORD | TEXT) != 0)
+    }
+
     /// True if a text has numbers or times, whose own order the user may expect. A schema's strings are no numbers.
     pub fn has_other_order(&self, is_inferred: bool) -> bool {
         let kinds = self.kinds();

@@ -521,6 +521,9 @@ impl<'a> Rewriter<'a> {
         {
             let warning = "a field of strings is ordered as text, although it has numbers or times: choose its type with CAST";
             self.warn(term.document.source(), warning);
+        } else if term.kind == Type::Any && term.traits.is_mixed && term.document.has_text_among_numbers() {
+            let warning = "a value has both numbers and text, and text is ordered after numbers: choose its type with CAST";
+            self.warn(term.document.source(), warning);
         }
     }
 

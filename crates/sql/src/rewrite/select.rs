@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use sqlite3_parser::ast::{
-    CompoundOperator, Distinctness, Expr, Literal, OneSelect, ResultColumn, Select, SortOrder, SortedColumn,
+    CompoundOperator, Distinctness, Expr, Literal, NullsOrder, OneSelect, ResultColumn, Select, SortOrder,
+    SortedColumn,
 };
 
 use super::expression::collate;
@@ -180,9 +181,9 @@ impl<'a> Rewriter<'a> {
         for SortedColumn { expr, order, nulls } in columns.unwrap_or_default() {
             let term = term(self, expr)?;
             self.note_sorted(&term);
-            for key in
-                term.words_last(*order == Some(SortOrder::Desc)).into_iter().chain([term.ordered().sql])
-            {
+            let words_last =
+                term.words_last(*order == Some(SortOrder::Desc), *nulls == Some(NullsOrder::First));
+            for key in words_last.into_iter().chain([term.ordered().sql]) {
                 keys.push(format!("{key}{}{}", optional(order.as_ref()), optional(nulls.as_ref())));
             }
         }

@@ -358,6 +358,9 @@ impl Term<'_> {
     pub fn ordered(&self) -> Self {
         let value = self.scalar();
         match value.kind {
+            Type::Integer | Type::Real | Type::Number if value.traits.is_mixed => {
+                value.map("klamm_ranked(", ")")
+            }
             Type::Numeral | Type::Any => value.identity().collated("numeral"),
             Type::Time(Temporal::DATE) => value.collated("time"),
             Type::Text if value.traits.is_loose => value.collated("time"),
@@ -372,20 +375,22 @@ impl Term<'_> {
         match value.kind {
             Type::Time(time) => Some(value.timed("only_time", time, value.kind).ordered()),
             Type::Numeral => Some(value.map("klamm_only_numeral(", ")").ordered()),
-            Type::Integer | Type::Real => Some(value.map("klamm_only_number(", ")")),
+            Type::Integer | Type::Real | Type::Number => Some(value.map("klamm_only_number(", ")")),
             _ => None,
         }
     }
 
     /// For a mixed field, a sort key before [`Self::ordered`] that puts words last. Blanks among strings sort like NULL.
-    pub fn words_last(&self, is_descending: bool) -> Option<String> {
-        let own = self.unmixed()?;
-        if is_descending {
-            return Some(own.sql);
+    pub fn words_last(&self, is_descending: bool, are_nulls_first: bool) -> Option<String> {
+        let Self { sql: own, kind, .. } = self.unmixed()?;
+        let value = self.scalar().sql;
+        let word = if kind.is_number() { value } else { format!("klamm_unless_blank({value})") };
+        match (is_descending, are_nulls_first) {
+            (true, false) => Some(own),
+            (true, true) => Some(format!("iif({word} IS NULL, NULL, {own} IS NOT NULL)")),
+            // SQLite already has numbers before texts.
+            (false, _) => (!kind.is_number()).then(|| format!("iif({own} IS NULL, {word}, '')")),
         }
-        // SQLite already has numbers before texts.
-        (!own.kind.is_number())
-            .then(|| format!("iif({} IS NULL, klamm_unless_blank({}), '')", own.sql, self.scalar().sql))
     }
 
     /// SQLite would take any text for false.

@@ -5,6 +5,7 @@ use super::term::Traits;
 use super::{Result, Term, Type, refuse};
 use crate::columns::is_json;
 use crate::functions::mixed::is_word;
+use crate::functions::number::is_numeral;
 use crate::seen::INTEGER_TEXT;
 use klamm_schema::value::time::{Kind, Temporal};
 
@@ -135,12 +136,15 @@ fn times(
 fn others(terms: &mut Terms<'_, '_>, mut traits: Traits, are_compared: bool) -> (Type, Traits) {
     each(terms, |term| term.clone().stored());
     let has = |terms: &Terms<'_, '_>, kind| terms.iter().any(|term| term.kind == kind);
-    if terms.iter().any(|term| term.kind.is_number() || term.kind == Type::Numeral) {
-        // Among numbers, strings of whole numbers are no codes.
-        for term in terms.iter_mut().filter(|term| {
-            term.kind == Type::Text && term.traits.is_inferred && term.document.kinds() == INTEGER_TEXT
-        }) {
+    let (has_number, has_numeral) =
+        (terms.iter().any(|term| term.kind.is_number()), has(terms, Type::Numeral));
+    // Among numbers, strings of numbers are no codes.
+    for term in terms.iter_mut().filter(|term| term.kind == Type::Text) {
+        let are_integers = term.traits.is_inferred && term.document.kinds() == INTEGER_TEXT;
+        let are_numbers = term.document.has_only_numbers() || term.quoted().is_some_and(is_numeral);
+        if has_number && are_numbers || has_numeral && are_integers {
             term.kind = Type::Numeral;
+            traits.is_mixed |= !are_integers;
         }
     }
     if terms.iter().all(|term| term.kind.is_number() || term.kind == Type::Numeral) {

@@ -161,3 +161,44 @@ async fn the_unit_of_a_time_is_checked_in_strings_and_mixed_fields() {
     )
     .await;
 }
+
+#[tokio::test]
+async fn every_spelling_of_a_number_has_its_order_beside_a_numeric_default() {
+    let fields = [
+        ["10", "100", "9"],
+        [r#""10""#, r#""100""#, r#""9""#],
+        [r#""10.5""#, r#""100""#, r#""9.5""#],
+        [r#""010""#, r#""100""#, r#""009""#],
+        ["10", "100", r#""09""#],
+    ];
+    let mut wrong = Vec::new();
+    for numbers in fields {
+        for missing in ["null", r#""""#] {
+            for value in ["coalesce(x, 0)", "iif(offset < 9, x, 0.5)"] {
+                for (query, expected) in [
+                    (format!("select offset from t where offset + 0 < 3 order by {value}"), "2 0 1"),
+                    (format!("select offset from t order by {value} desc"), "1 0 2 3"),
+                    (format!("select max({value}) = 100 from t"), "1"),
+                ] {
+                    let found =
+                        rows(&run(&query, field(&[&numbers[..], &[missing]].concat())).await).join(" ");
+                    wrong.extend(
+                        (found != expected).then(|| format!("{numbers:?} {missing}: {query}: {found}")),
+                    );
+                }
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[tokio::test]
+async fn words_and_blanks_do_not_silently_outrank_numbers() {
+    check(
+        r#"5 "" 12 null => max(coalesce(x, '0')) => 12; warning: calculations skip
+        "5" "n/a" "12" null => max(coalesce(x, 0)) => n/a; warning: text is ordered after numbers
+        5 "n/a" 12 null => group_concat(offset order by x desc nulls first) => 3,2,0,1; warning: calculations skip
+        1.5 "-Infinity" -2 => group_concat(offset order by x) => 1,2,0"#,
+    )
+    .await;
+}
