@@ -15,7 +15,7 @@ use parking_lot::{Condvar, Mutex};
 use super::batch::Batch;
 use super::extents::{ExtentCache, Extents};
 use super::rocks::Rocks;
-use super::{Durability, Key, KeyPrefix, Memory, Usage, directory, legacy, options};
+use super::{Durability, Key, KeyPrefix, Memory, Usage, directory, legacy};
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::unusable;
 use klamm_base::meta_properties::MetaProperties;
@@ -76,7 +76,7 @@ impl Database {
         if memory.is_none() {
             legacy::recover(directory, properties)?;
         }
-        let rocks = open_rocks(directory, true, memory.as_ref(), memtables_max)?;
+        let rocks = Rocks::open_buffered(directory, true, memory.as_ref(), memtables_max)?;
         Ok(Self {
             _lock: lock,
             directory: directory.to_owned(),
@@ -190,7 +190,8 @@ impl Database {
     /// When it cannot be opened, reads fail until a later call succeeds.
     pub fn reopen(&self) -> Result<bool, StorageError> {
         self.close();
-        let opened = open_rocks(&self.directory, self.compacts(), self.memory.as_ref(), self.memtables_max);
+        let opened =
+            Rocks::open_buffered(&self.directory, self.compacts(), self.memory.as_ref(), self.memtables_max);
         // Cached extents may be newer than the reopened database.
         self.cache.clear();
         let mut state = self.state.lock();
@@ -272,19 +273,6 @@ impl Database {
     pub fn fail_writes(&self, fail: bool) {
         self.refuses.store(fail, Ordering::Relaxed);
     }
-}
-
-fn open_rocks(
-    directory: &Path,
-    compacts: bool,
-    memory: Option<&Memory>,
-    memtables_max: Option<u32>,
-) -> Result<Rocks, StorageError> {
-    let Some(memtables) = memtables_max else { return Rocks::open(directory, compacts, memory) };
-    Rocks::open_with(directory, |changed| {
-        changed.set_disable_auto_compactions(!compacts);
-        options::allow_backlog(changed, memtables);
-    })
 }
 
 fn reopening() -> StorageError {

@@ -208,9 +208,7 @@ impl Store {
         options: &StoreOptions,
         memory: Option<Memory>,
     ) -> Result<Self, StorageError> {
-        let store = Self::open_with(directory, options, memory, Durability::Process, None)?;
-        store.start_threads()?;
-        Ok(store)
+        Self::open_buffered(directory, options, memory, Durability::Process, options::WAL_BYTES)
     }
 
     /// Opens the store of a broker, whose memtables may take `buffer_bytes` under load unless it is in `memory`.

@@ -67,10 +67,23 @@ impl Rocks {
     /// Opens the database of a data directory. Without `compacts`, RocksDB does not compact automatically, as it stops
     /// all writes when that finds corrupt data.
     pub fn open(directory: &Path, compacts: bool, memory: Option<&Memory>) -> Result<Self, StorageError> {
+        Self::open_buffered(directory, compacts, memory, None)
+    }
+
+    /// With `memtables_max`, a database on disk flushes concurrently and may have that many memtables.
+    pub(crate) fn open_buffered(
+        directory: &Path,
+        compacts: bool,
+        memory: Option<&Memory>,
+        memtables_max: Option<u32>,
+    ) -> Result<Self, StorageError> {
         match memory {
             Some(memory) => Self::new(opening::in_memory(directory, memory, compacts)?),
-            None => Self::open_with(directory, |options| {
-                options.set_disable_auto_compactions(!compacts);
+            None => Self::open_with(directory, |changed| {
+                changed.set_disable_auto_compactions(!compacts);
+                if let Some(memtables) = memtables_max {
+                    options::allow_backlog(changed, memtables);
+                }
             }),
         }
     }
