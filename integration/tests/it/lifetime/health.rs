@@ -131,6 +131,9 @@ impl Life {
         } else if !is_majority(controllers.iter().filter(|id| !is_absent(id)).count()) {
             unready.extend(witness);
             alerts.extend(witness.map(|id| alert_on("KafkaNoQuorum", id)));
+        } else if let Some(id) = witness.filter(|_| faults.iter().any(|(fault, _)| *fault == Fault::Hung)) {
+            // A hung disk causes no outage until a request needs it, and its broker may have no replicas.
+            let _ = write_metadata(cluster, id, "max.message.bytes", &value.to_string());
         }
         for id in unready {
             note("CheckUnready", format!("node {id}"));
