@@ -2,6 +2,7 @@
 //! its store.
 
 use std::fs;
+use std::net::IpAddr;
 use std::path::Path;
 
 use super::voters::Voters;
@@ -18,6 +19,11 @@ pub struct OtherVoter {
     pub address: (String, u16),
     /// True if this node advertised the same host.
     pub is_local: bool,
+}
+
+/// True for a host at which no other machine reaches a voter.
+pub fn is_loopback(host: &str) -> bool {
+    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
 /// Lists the voters other than the node with this id and host.

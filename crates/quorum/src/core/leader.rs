@@ -289,6 +289,7 @@ impl QuorumCore {
             replica.fetched(offset, log_end, now_ms);
         }
         leader.record_contact(key, local, check_quorum_at_ms);
+        self.check_reported_directory(key);
         self.update_high_watermark();
     }
 

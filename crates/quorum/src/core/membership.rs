@@ -1,8 +1,11 @@
 //! Changes of the voter set, one at a time (KIP-853; Kafka's `AddVoterHandler`, `RemoveVoterHandler`,
 //! `UpdateVoterHandler` and `LeaderState.maybeAppendUpgradedKRaftVersion`).
 
+use std::collections::BTreeSet;
+
 use super::super::control::ControlRecord;
 use super::super::election::ReplicaKey;
+use super::super::other_voters::is_loopback;
 use super::super::voters::{VersionRange, Voter, Voters};
 use super::QuorumCore;
 use super::message::{
@@ -33,7 +36,32 @@ fn refused(code: ErrorCode, message: impl Into<String>) -> Outcome {
     Err((code, Some(message.into())))
 }
 
+/// Returns a voter that reports a loopback address, although the configuration has the voters on several hosts.
+fn unreachable_voter(configured: &Voters, reported: &Voters) -> Option<NodeId> {
+    let hosts: BTreeSet<_> =
+        configured.0.values().flat_map(|voter| &voter.endpoints).map(|at| &at.host).collect();
+    let is_local = |voters: &Voters, id| voters.endpoints(id).first().is_some_and(|at| is_loopback(&at.host));
+    reported
+        .ids()
+        .into_iter()
+        .find(|id| hosts.len() > 1 && is_local(reported, *id) && !is_local(configured, *id))
+}
+
 impl QuorumCore {
+    /// Drops a static voter's report when another directory fetches with its id. An upgrade would otherwise give the vote to
+    /// a directory that has stopped.
+    pub(super) fn check_reported_directory(&mut self, key: ReplicaKey) {
+        if let Role::Leader(leader) = &mut self.role
+            && key.id != self.config.local.key.id
+            && !key.directory_id.is_nil()
+            && let Some(reported) = leader.volatile.as_mut().and_then(|voters| voters.0.get_mut(&key.id))
+            && !reported.key.accepts(key)
+            && let Some(configured) = self.membership.voters().0.get(&key.id)
+        {
+            reported.clone_from(configured);
+        }
+    }
+
     /// Returns the voters if they can change now: the leader's epoch and the previous change have to be committed.
     fn changeable_voters(&self, verb: &str) -> Result<Voters, (ErrorCode, Option<String>)> {
         let timed_out = |text: &str| (ErrorCode::RequestTimedOut, Some(text.to_owned()));
@@ -308,8 +336,19 @@ impl QuorumCore {
             return invalid(format!("kraft.version cannot be upgraded from {present} to {level} yet"));
         };
         let able = |voter: &Voter| voter.kraft_versions.contains(level) && !voter.key.directory_id.is_nil();
-        if !voters.0.values().all(able) || voters.ids() != self.membership.voters().ids() {
-            return invalid(format!("some voters have not reported support for kraft.version {level}"));
+        let configured = self.membership.voters();
+        if let Some(id) = unreachable_voter(configured, &voters) {
+            return invalid(format!(
+                "voter {id} advertises a loopback address, which the upgrade would store: correct its controller listener in \
+                 advertised.listeners, and restart it"
+            ));
+        }
+        let silent: Vec<_> =
+            configured.ids().into_iter().filter(|id| !voters.0.get(id).is_some_and(able)).collect();
+        if !silent.is_empty() {
+            return invalid(format!(
+                "some voters have not reported support for kraft.version {level}. If that lasts, restart the nodes {silent:?}"
+            ));
         }
         if !validate_only {
             leader.upgraded = Some(level);

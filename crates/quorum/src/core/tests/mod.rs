@@ -325,6 +325,35 @@ fn the_upgrade_of_kraft_version_writes_fixed_voters_to_the_log() {
 }
 
 #[test]
+fn an_upgrade_stores_neither_a_stopped_directory_nor_a_loopback_address() {
+    for expected in ["have not reported", "loopback"] {
+        let addresses = |id: NodeId| (id, format!("h{id}"), u16::try_from(id).unwrap());
+        let fixed = Voters::fixed("C", (1..=3).map(addresses));
+        let mut world = World::with(&[1, 2, 3].map(|id| (id, InitialVoters::Fixed(fixed.clone()))));
+        world.run(15_000);
+        let leader = world.leader().unwrap();
+        let (epoch, id) = (world.core(leader).epoch(), other(&world, leader));
+        let upgrade = |world: &mut World| {
+            world.run(5_000);
+            let request = UpgradeRequest { epoch, level: 1, validate_only: true };
+            let token = world.ask(leader, Request::UpgradeKraftVersion(request));
+            format!("{:?}", world.answer(token))
+        };
+        let mut report = voter(id);
+        if expected == "loopback" {
+            report.endpoints[0].host = "localhost".to_owned();
+        } else {
+            report.key.directory_id = voter(9).key.directory_id;
+        }
+        world.ask(leader, Request::UpdateVoter(epoch, report));
+        assert!(upgrade(&mut world).contains(expected), "{expected}");
+        world.kill(id);
+        world.start(id);
+        assert!(upgrade(&mut world).contains("Ok"), "{expected}");
+    }
+}
+
+#[test]
 fn a_replica_behind_the_log_start_installs_a_snapshot() {
     let (mut world, leader) = settled(3);
     let behind = other(&world, leader);

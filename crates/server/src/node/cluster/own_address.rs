@@ -12,6 +12,7 @@ use klamm_base::types::NodeId;
 use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
 use klamm_config::listener::Listener;
+pub use klamm_quorum::other_voters::is_loopback;
 use klamm_quorum::other_voters::{self, OtherVoter};
 use klamm_quorum::{ReplicaKey, Voters};
 
@@ -19,10 +20,6 @@ use klamm_quorum::{ReplicaKey, Voters};
 const INTERNET: &str = "192.0.2.1";
 const POLL: Duration = Duration::from_millis(250);
 const WARN_EVERY_MS: i64 = 10_000;
-
-pub fn is_loopback(host: &str) -> bool {
-    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
-}
 
 /// True if the configuration does not say at which host the listener is reached.
 pub fn lacks_host(listener: &Listener) -> bool {

@@ -60,7 +60,7 @@ impl Mismatch {
             ),
             Self::VoteElsewhere => (
                 "Another data directory has this node's vote, so the quorum survives fewer failures.",
-                "Restart this node with --join and the address of another one.",
+                "Restart this node with --join and the address of another one, and without controller.quorum.voters.",
             ),
             Self::SharedId => (
                 "The node is only a broker, but has the id of a voter with another data directory.",
