@@ -28,7 +28,7 @@ use klamm_server::components::{self, Environment, tasks};
 use klamm_server::exporter::{Exporter, sampler};
 use klamm_server::faults::Faults;
 use klamm_server::net::sockets::{SocketOptions, Sockets};
-use klamm_server::node::cluster::{lifecycle, own_address, retirement, vote};
+use klamm_server::node::cluster::{lifecycle, other_leader, own_address, retirement, vote};
 use klamm_server::node::readiness::Progress;
 use klamm_server::node::security::certificates::Certificates;
 use klamm_server::node::security::grants::{self, Grants};
@@ -304,7 +304,10 @@ impl Broker {
     ) -> Result<(), StartError> {
         let handles = &self.handles;
         join::warn_without_voters(handles);
-        handles.metadata.loaded().await?;
+        tokio::select! {
+            loaded = handles.metadata.loaded() => loaded?,
+            error = Box::pin(other_leader::displaced(handles)) => return Err(error),
+        }
         join::warn_of_other_voters(handles);
         // Must precede registration, after which clients are served.
         if let Some(grants) = grants {

@@ -123,10 +123,7 @@ fn a_replaced_controller_retires_and_does_not_evict_its_successor() {
         .with_node_config(3, "initial.broker.registration.timeout.ms", "4000")
         .with_node_config(4, "node.id", "3");
     let mut cluster = Cluster::prepare(layout);
-    let votes = |cluster: &Cluster, id| {
-        let metrics = http::get(&format!("{}/metrics", cluster.node(id).admin_url()))?.body;
-        metrics.contains(r#"raftmetrics_current_state{current_state="follower"} 1"#).then_some(())
-    };
+    let votes = |cluster: &Cluster, id| is_in(cluster, id, "follower").then_some(());
     cluster.launch_all(3);
     cluster.until("three voters", |cluster| votes(cluster, 2).and(votes(cluster, 3)));
     cluster.freeze(3);
@@ -145,6 +142,39 @@ fn a_replaced_controller_retires_and_does_not_evict_its_successor() {
     fs::remove_file(&marker).expect("the marker");
     cluster.launch(3);
     cluster.until("its return", |cluster| votes(cluster, 3));
+}
+
+#[test]
+fn a_replaced_controller_retires_while_its_successor_is_the_active_one() {
+    // The fourth process replaces the third.
+    let layout = Layout { voters: Voters::Joining, ..Layout::one(Kind::Klamm) }
+        .with_extra_nodes(3, Kind::Klamm, "controller")
+        .with_node_config(3, "initial.broker.registration.timeout.ms", "4000")
+        .with_node_config(4, "node.id", "3");
+    let mut cluster = Cluster::prepare(layout);
+    let state =
+        |cluster: &Cluster, id| ["follower", "leader"].into_iter().find(|state| is_in(cluster, id, state));
+    cluster.launch_all(3);
+    cluster.until("three voters", |cluster| state(cluster, 2).and(state(cluster, 3)));
+    cluster.kill9(3);
+    cluster.launch(4);
+    cluster.until("the replacement", |cluster| state(cluster, 4));
+    // Node 2 misses a record, so that it cannot win the election.
+    cluster.kill9(2);
+    cluster.routes_to([1]).create_topic(TOPIC, 1, 1, &[]);
+    cluster.kill9(1);
+    cluster.launch(2);
+    cluster.until("its election", |cluster| is_in(cluster, 4, "leader").then_some(()));
+
+    cluster.launch(3);
+    assert_eq!(exit_code(&mut cluster, 3), Some(1));
+    assert!(cluster.node(3).data().join("retired").exists() && is_in(&cluster, 4, "leader"));
+}
+
+fn is_in(cluster: &Cluster, id: i32, state: &str) -> bool {
+    let series = format!(r#"raftmetrics_current_state{{current_state="{state}"}} 1"#);
+    http::get(&format!("{}/metrics", cluster.node(id).admin_url()))
+        .is_some_and(|page| page.body.contains(&series))
 }
 
 fn exit_code(cluster: &mut Cluster, id: i32) -> Option<i32> {

@@ -107,6 +107,11 @@ impl Cluster {
         self.members.as_ref().is_some_and(|members| members.is_static_voter(id))
     }
 
+    /// True if this node has itself described the quorum as its leader.
+    pub(super) fn is_led_by(&self, id: NodeId) -> bool {
+        self.leader == id && self.members.is_some()
+    }
+
     /// Returns a free node id, if a ticket was asked for.
     pub fn free_id(&self) -> Option<i32> {
         let remainder = |number: i64| number.rem_euclid(CONCURRENT_JOINS);

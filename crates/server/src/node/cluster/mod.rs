@@ -10,6 +10,7 @@ pub(crate) mod identity;
 pub(crate) mod leaderless;
 pub mod lifecycle;
 pub(crate) mod listener_names;
+pub mod other_leader;
 pub mod own_address;
 pub(crate) mod peers;
 pub(crate) mod reachability;

@@ -79,13 +79,16 @@ pub(super) async fn retire_if_refused(
     let (metadata, config) = (&handles.metadata, handles.metadata.broker_config());
     let is_alive = lifecycle.is_duplicate()
         && config.initial_broker_registration_timeout_ms / 2 >= config.broker_session_timeout_ms;
-    let has_records = handles
+    let successor = other_owner(metadata, &metadata.image()).filter(|_| is_alive && has_records(handles))?;
+    Some(retire(handles, &successor).await)
+}
+
+pub(super) fn has_records(handles: &BrokerHandles) -> bool {
+    handles
         .logs
         .all()
         .iter()
-        .any(|log| log.topic_id() != CLUSTER_METADATA_TOPIC_ID && log.offsets().log_end > 0);
-    let successor = other_owner(metadata, &metadata.image()).filter(|_| is_alive && has_records)?;
-    Some(retire(handles, &successor).await)
+        .any(|log| log.topic_id() != CLUSTER_METADATA_TOPIC_ID && log.offsets().log_end > 0)
 }
 
 async fn retire(handles: &BrokerHandles, successor: &BrokerImage) -> StorageError {
@@ -93,7 +96,7 @@ async fn retire(handles: &BrokerHandles, successor: &BrokerImage) -> StorageErro
     retire_for(handles, &successor.log_dirs, address).await
 }
 
-/// Retires the directory in favor of these, which are in use at the address.
+/// Retires the directory in favor of these, which are in use at the address. The list is empty if they are unknown.
 pub(super) async fn retire_for(
     handles: &BrokerHandles,
     directories: &[Uuid],
@@ -101,9 +104,9 @@ pub(super) async fn retire_for(
 ) -> StorageError {
     let ids: Vec<_> = directories.iter().copied().map(kafka_id).collect();
     let cause = format!(
-        "node {} was replaced by the directory {} at {}",
+        "node {} was replaced by {} at {}",
         handles.node_id,
-        ids.join(", "),
+        if ids.is_empty() { "the node".to_owned() } else { format!("the directory {}", ids.join(", ")) },
         address.unwrap_or_default().escape_debug()
     );
     let directory = handles.logs.store().directory();

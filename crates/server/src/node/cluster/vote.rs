@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use tokio_util::task::TaskTracker;
 
-use super::retirement;
 use super::standing::{self, Holder, Mismatch, Start};
 use super::voter_watch::{self, Unknown};
+use super::{other_leader, retirement};
 use crate::node::{BrokerHandles, StartError};
 use klamm_activity::problems::{Finding, Kind};
 use klamm_base::clock::MonotonicClock as _;
@@ -62,6 +62,11 @@ pub async fn claim(handles: &Arc<BrokerHandles>, tasks: &TaskTracker) -> Result<
         tasks.spawn(stopping.clone().run_until_cancelled_owned(retire_when_replaced(Arc::clone(handles))));
     }
     tasks.spawn(stopping.clone().run_until_cancelled_owned(voter_watch::run(Arc::clone(handles))));
+    let watched = Arc::clone(handles);
+    tasks.spawn(stopping.clone().run_until_cancelled_owned(async move {
+        let error = other_leader::displaced(&watched).await;
+        klamm_base::error!(%error, "another process has this node.id");
+    }));
     Ok(Claim(()))
 }
 
