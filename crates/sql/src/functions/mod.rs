@@ -4,6 +4,7 @@ mod aggregates;
 pub mod exact;
 pub mod mixed;
 pub mod number;
+pub mod rank;
 pub mod time;
 
 use std::cell::RefCell;
@@ -45,7 +46,9 @@ const SCALARS: &[(&str, i32, Scalar)] =
     ];
 
 pub fn register(database: &Connection, limits: Limits) -> Result<()> {
-    for (name, arguments, function) in [SCALARS, mixed::SCALARS, number::SCALARS, time::SCALARS].concat() {
+    for (name, arguments, function) in
+        [SCALARS, mixed::SCALARS, number::SCALARS, rank::SCALARS, time::SCALARS].concat()
+    {
         database.create_scalar_function(name, arguments, PURE, move |call| {
             if (0..call.len()).any(|index| call.get_raw(index) == ValueRef::Null) {
                 Ok(Value::Null)
@@ -55,6 +58,7 @@ pub fn register(database: &Connection, limits: Limits) -> Result<()> {
         })?;
     }
     database.create_collation("klamm_numeral", number::collate)?;
+    database.create_collation("klamm_rank", rank::collate)?;
     database.create_collation("klamm_time", time::collate)?;
     database.create_collation("klamm_length", time::collate_lengths)?;
     database.create_collation("klamm_nocase", |one, other| {

@@ -21,11 +21,6 @@ pub const SCALARS: &[(&str, i32, Scalar)] = &[
     ("klamm_number", 3, |call| convert(call.get_raw(0), call.get(1)?, call.get(2)?)),
     ("klamm_try_number", 1, |call| number(call.get_raw(0)).or_else(|_| call.get(0))),
     ("klamm_plain", 1, |call| plain(call.get_raw(0)).map_or_else(|| call.get(0), Ok)),
-    ("klamm_ranked", 1, |call| ranked(call.get_raw(0)).map_or_else(|| call.get(0), Ok)),
-    ("klamm_only_number", 1, |call| {
-        let value = call.get_raw(0);
-        Ok(ranked(value).unwrap_or_else(|| skip(&text(value), "a number")))
-    }),
     ("klamm_castable", 1, |call| {
         let value = call.get_raw(0);
         number(value).or_else(|_| {
@@ -113,17 +108,17 @@ pub fn is_numeral(text: &str) -> bool {
         && (whole.len() == 1 || !whole.starts_with('0'))
 }
 
-/// The number by which a value is ordered, unless it has too many digits.
-fn ranked(value: ValueRef<'_>) -> Option<Value> {
+/// Like [`number`], except for a whole number with too many digits.
+pub(super) fn unrounded(value: ValueRef<'_>) -> Option<Value> {
     let Ok(text) = value.as_str() else { return number(value).ok() };
     let is_whole = || !text.contains(|one: char| one == '.' || one.is_alphabetic());
     parse_number(text).filter(|number| matches!(number, Value::Integer(_)) || !is_whole())
 }
 
 /// The number that a value is equal to. A code such as `007` is equal to none.
-fn plain(value: ValueRef<'_>) -> Option<Value> {
+pub(super) fn plain(value: ValueRef<'_>) -> Option<Value> {
     let is_code = value.as_str().is_ok_and(|text| !is_numeral(text) && !matches!(text, "true" | "false"));
-    (!is_code).then(|| ranked(value))?
+    (!is_code).then(|| unrounded(value))?
 }
 
 /// Reads what Java's `IntegerSerializer` or `LongSerializer` wrote, if it is too small to be a usual float or a text.

@@ -244,10 +244,18 @@ impl<'a> Rewriter<'a> {
             let Term { sql, origin, .. } = render(function, &terms, clauses);
             return Ok(Term { origin, ..common.named(sql) });
         }
-        let all = |function| render(function, &Vec::from_iter(terms.iter().map(Term::ordered)), clauses).sql;
+        let call = |function, terms: &[Term<'a>]| {
+            if !common.scalar().is_mixed_number() {
+                return render(function, &Vec::from_iter(terms.iter().map(Term::ordered)), clauses).sql;
+            }
+            let marked =
+                terms.iter().map(|term| term.scalar().map("klamm_marked(", ")").with_collation("klamm_rank"));
+            format!("klamm_unmarked({})", render(function, &Vec::from_iter(marked), clauses).sql)
+        };
+        let all = |function| call(function, &terms);
         let unmixed = terms.iter().map(Term::unmixed).collect::<Option<Vec<_>>>().filter(|_| !keeps_words);
         let of_texts = format!("klamm_{function}");
-        Ok(common.named(match unmixed.map(|terms| render(function, &terms, clauses).sql) {
+        Ok(common.named(match unmixed.map(|terms| call(function, &terms)) {
             // The other values of a mixed field count where there are no better ones. SQLite takes ungrouped columns from the
             // row of `min` or `max`, so only one call may have that name.
             Some(own) if clauses.is_aggregate => {

@@ -97,11 +97,7 @@ impl<'a> Rewriter<'a> {
         for (left, right) in left.iter().zip(right) {
             let Operands { terms, order } = self.operands(left, right, is_order)?;
             for (row, term) in rows.iter_mut().zip(terms) {
-                row.push(if order.is_some() {
-                    term.unmixed().unwrap_or_else(|| term.ordered())
-                } else {
-                    term
-                });
+                row.push(if order.is_some() { term.unmixed().unwrap_or(term).ordered() } else { term });
             }
         }
         Ok(rows)
@@ -406,6 +402,11 @@ fn numbers<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
             false if is_exact => plain(one.decimal(), other.decimal()),
             false => plain(one.number(false), other.number(false)),
         };
+    }
+    if one.traits.has_numerals
+        && (other.traits.has_numerals || matches!(other.kind, Type::Text | Type::Numeral))
+    {
+        return plain(one.map("CAST(", " AS TEXT)"), other.map("CAST(", " AS TEXT)"));
     }
     let [one, other] = [one, other].map(|term| match (is_sure(term), is_exact) {
         (true, true) => term.decimal(),

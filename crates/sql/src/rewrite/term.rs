@@ -354,13 +354,18 @@ impl Term<'_> {
         }
     }
 
+    /// True if it has numbers, and strings that are [ordered with them](crate::functions::rank).
+    pub fn is_mixed_number(&self) -> bool {
+        self.traits.is_mixed
+            && (matches!(self.kind, Type::Integer | Type::Real | Type::Number)
+                || self.kind == Type::Any && !self.document.is_prose())
+    }
+
     /// SQLite orders it as its type does, apart from the other values of a mixed field.
     pub fn ordered(&self) -> Self {
         let value = self.scalar();
         match value.kind {
-            Type::Integer | Type::Real | Type::Number if value.traits.is_mixed => {
-                value.map("klamm_ranked(", ")")
-            }
+            _ if value.is_mixed_number() => value.map("klamm_ranked(", ")").collated("rank"),
             Type::Numeral | Type::Any => value.identity().collated("numeral"),
             Type::Time(Temporal::DATE) => value.collated("time"),
             Type::Text if value.traits.is_loose => value.collated("time"),
@@ -369,12 +374,12 @@ impl Term<'_> {
         }
     }
 
-    /// For a mixed field, [`Self::ordered`] with NULL for the values of other types.
+    /// For a mixed field, the same with NULL for the values of other types.
     pub fn unmixed(&self) -> Option<Self> {
         let value = Some(self.scalar()).filter(|value| value.traits.is_mixed)?;
         match value.kind {
-            Type::Time(time) => Some(value.timed("only_time", time, value.kind).ordered()),
-            Type::Numeral => Some(value.map("klamm_only_numeral(", ")").ordered()),
+            Type::Time(time) => Some(value.timed("only_time", time, value.kind)),
+            Type::Numeral => Some(value.map("klamm_only_numeral(", ")")),
             Type::Integer | Type::Real | Type::Number => Some(value.map("klamm_only_number(", ")")),
             _ => None,
         }
@@ -382,7 +387,7 @@ impl Term<'_> {
 
     /// For a mixed field, a sort key before [`Self::ordered`] that puts words last. Blanks among strings sort like NULL.
     pub fn words_last(&self, is_descending: bool, are_nulls_first: bool) -> Option<String> {
-        let Self { sql: own, kind, .. } = self.unmixed()?;
+        let Self { sql: own, kind, .. } = self.unmixed()?.ordered();
         let value = self.scalar().sql;
         let word = if kind.is_number() { value } else { format!("klamm_unless_blank({value})") };
         match (is_descending, are_nulls_first) {

@@ -202,3 +202,16 @@ async fn words_and_blanks_do_not_silently_outrank_numbers() {
     )
     .await;
 }
+
+#[tokio::test]
+async fn ordering_and_defaults_keep_the_spelling_of_codes() {
+    check(
+        r#"10001 "02134" "00501" => min(x), max(x), typeof(max(x)), sum(x = (select min(x) from t)) => 00501|10001|integer|1
+        1e21 2.0 "3" => min(x), typeof(min(x)), max(x) = 1e21 => 2.0|real|1
+        "+4930" "+331" null => max(coalesce(x, 0)) => +4930
+        "89014103211118510721" "89014103211118510720" null => max(coalesce(x, 0)), group_concat(offset order by coalesce(x, 0) desc) => 89014103211118510721|0,1,2
+        "10001" "02134" "n/a" => group_concat(offset order by coalesce(x, 0)) => 1,0,2; warning: text is ordered after numbers
+        "3.1" "3.10" null => sum(coalesce(x, 0) = '3.10'), sum(coalesce(x, 0) not in ('3.1')), sum(coalesce(x, 0) = '0') => 1|2|1"#,
+    )
+    .await;
+}
