@@ -1,6 +1,6 @@
 //! `klamm backup`: adds the checkpoints of a cluster to a repository.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
@@ -11,6 +11,7 @@ use crate::coverage::Census;
 use crate::error::{BackupError, Result, failed};
 use crate::lineage::Writer;
 use crate::manifest::{FILES, FORMAT, Manifest, Node};
+use crate::offloaded::{Access, Tier};
 use crate::outcome::SKEW;
 use crate::pace::Pace;
 use crate::repository::Repository;
@@ -20,7 +21,7 @@ use crate::verdict::{State, Verdict};
 use crate::wire::{Ask, Request};
 use crate::{overlap, parallel, room, source};
 
-/// A run would have to read an object for every segment.
+/// A run downloads no segments, so it cannot call them verified.
 const TIER_UNCHECKED: &str = "It keeps deleted ones for klamm.log.preserve.ms, and --verify checks them";
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,6 +32,7 @@ pub(crate) struct Terms<'a> {
     pub keep: Option<usize>,
     /// See [`crate::lineage::admit`].
     pub takeover: Option<&'a str>,
+    pub instance_credentials: bool,
 }
 
 /// Backs up a cluster, and describes the result.
@@ -69,18 +71,26 @@ pub(crate) fn run(
     }
     let run = upload::with_renewals(&held, || Run::begin(repository, created.as_second(), nodes))?;
     overlap::with_heartbeats(repository, || {
-        let verdict = upload::with_renewals(&held, || fill(&mut manifest, &held, &run, scope, terms, pace))
+        let access = Access { url: None, instance_credentials: terms.instance_credentials };
+        let mut tier = Tier::open(access, &manifest, &repository.runtime)?;
+        let sizes = upload::with_renewals(&held, || fill(&mut manifest, &held, &run, scope, terms, pace))
             .inspect_err(|_| drop(run.save_progress()))?;
         // Checkpoints keep the nodes from freeing disk space, and pruning may take long.
         drop(held);
         run.publish(&manifest)?;
+        // The listing reads an object for every segment, so only a run that prunes pays for it.
+        let listed = terms.keep.map(|_| tier.missing(&manifest)).transpose()?;
+        let problem =
+            listed.filter(|missing| !missing.as_ref().is_ok_and(|logs| logs.iter().all(Vec::is_empty)));
+        let verdict =
+            Verdict::of(&manifest, &sizes, &problem.unwrap_or_else(|| Err(TIER_UNCHECKED.to_owned())));
         let age_ms = began.elapsed().as_millis().try_into().unwrap_or(u64::MAX);
         if verdict.state == State::Complete
             && let Err(error) = ask(first_node, Request::Complete { age_ms })
         {
             text += &format!("Warning: the cluster's metrics and console do not show this backup: {error}\n");
         }
-        let text = conclude(&run, &manifest.writer, text, &verdict, terms.keep)?;
+        let text = conclude(&run, &manifest.writer, text, &verdict, terms.keep, &mut tier)?;
         if verdict.state == State::Complete || manifest.is_incomplete || terms.allows_incomplete {
             return Ok(text);
         }
@@ -123,7 +133,7 @@ fn plan(
     Ok(text)
 }
 
-/// Uploads and verifies the files, and completes the manifest.
+/// Uploads and verifies the files, and completes the manifest. Returns the sizes of the repository's objects.
 fn fill(
     manifest: &mut Manifest,
     held: &[Held<'_>],
@@ -131,7 +141,7 @@ fn fill(
     scope: &Scope,
     terms: Terms<'_>,
     pace: Pace<'_>,
-) -> Result<Verdict> {
+) -> Result<BTreeMap<String, u64>> {
     let repository = run.repository;
     manifest.nodes = copy(held, run, scope, pace)?;
     // Earlier releases neither describe nor verify their checkpoints.
@@ -158,7 +168,6 @@ fn fill(
     }
     manifest.writer = run.contents.admit(repository, manifest, terms.takeover)?;
     let sizes = repository.list(FILES)?;
-    let verdict = Verdict::of(manifest, &sizes, &Err(TIER_UNCHECKED.to_owned()));
     // A loss in tiered storage must not keep newer records out of the backups, and may yet be repaired.
     let own = State::of_files(manifest, &sizes);
     if own == State::Damaged && !terms.allows_incomplete {
@@ -171,7 +180,7 @@ fn fill(
     }
     check_gaps(manifest, terms)?;
     manifest.is_incomplete |= own != State::Complete;
-    pace.check().map(|()| verdict)
+    pace.check().map(|()| sizes)
 }
 
 /// Prunes, and adds the last lines.
@@ -181,6 +190,7 @@ fn conclude(
     mut text: String,
     verdict: &Verdict,
     keep: Option<usize>,
+    tier: &mut Tier<'_>,
 ) -> Result<String> {
     text += &verdict.lacks;
     if let Some(rival) = &writer.rival {
@@ -190,7 +200,7 @@ fn conclude(
         );
     }
     let (id, last) = (&run.id, format!("The backup in {} is {}.", run.repository.shown, verdict.summary()));
-    match run.prune(keep, writer) {
+    match run.prune(keep, writer, |manifest| tier.missing(manifest)) {
         Ok(0) => Ok(format!("{text}Its id is {id}.\n{last}")),
         Ok(count) => Ok(format!("{text}Its id is {id}. {count} older backup(s) were deleted.\n{last}")),
         // Credentials that cannot delete protect the backups.

@@ -241,7 +241,13 @@ impl Run for Backup {
             }
             let scope = runtime.block_on(nodes::scope(&cluster, node, allow_incomplete))?;
             let (keep, takeover) = (keep.map(|count| count as usize), take_over.as_deref());
-            let terms = Terms { is_dry_run, allows_incomplete: allow_incomplete, keep, takeover };
+            let terms = Terms {
+                is_dry_run,
+                allows_incomplete: allow_incomplete,
+                keep,
+                takeover,
+                instance_credentials,
+            };
             let ask = |node, request| Ok(runtime.block_on(nodes::ask(&cluster, node, request))?);
             backup::run(&repository, &scope, terms, &ask, pace)
         };

@@ -1,7 +1,7 @@
 //! Adds what tiered storage has beyond a backup, or beyond nothing: newer topics, and logs that end later.
 //!
 //! The records stay in the bucket: such a log begins after its last segment, and the node finds the segments by their
-//! manifests.
+//! manifests. It replaces the backup's log only after the bucket's copies of that log's records were read and verified.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,18 +11,20 @@ use crate::error::{Result, failed};
 use crate::founding::{drop_logs, put_topic, set_for_cluster};
 use crate::lineage::Lineage;
 use crate::manifest::Manifest;
-use crate::offloaded::show;
+use crate::offloaded::{find_corrupt, show};
 use crate::outcome::Backed;
 use crate::pace::Pace;
 use crate::repair::{Logs, PartitionKey, Repairs};
 use crate::report::Restored;
 use crate::retention::FirstSegments;
-use crate::tiered::{Tiered, find_logs};
+use crate::tiered::{Tiered, find_logs, with_remedy};
 use klamm_base::types::{LeaderEpoch, Offset, TimestampMs, TopicPartition, parse_kafka_id};
 use klamm_log::{LogManager, Reason, TierState};
 use klamm_metadata::Image;
 use klamm_metadata::image::may_be_tiered;
 use klamm_remote::TOPIC as REMOTE_TOPIC;
+use klamm_remote::lineage;
+use klamm_remote::segment::Segment;
 use klamm_remote::snapshot::DELETED_TOPIC;
 
 /// What a restore takes from tiered storage.
@@ -51,28 +53,42 @@ enum Choice {
     Backup,
     /// The bucket has another history of the backup's records.
     Diverged,
-    /// The bucket ends later, but lacks records that the backup has.
+    /// The bucket ends later, but lacks an intact copy of records that the backup has.
     Damaged,
 }
 
-fn choose(backup: &TierState, bucket: &Tiered) -> Choice {
+fn choose(
+    backup: &TierState,
+    bucket: &Tiered,
+    verify: impl FnOnce(Vec<&Segment>) -> Result<bool>,
+) -> Result<Choice> {
     let epoch_at = |epochs: &[(LeaderEpoch, Offset)], offset| {
         epochs.iter().rfind(|(_, start)| *start <= offset).map(|(epoch, _)| *epoch)
     };
     let (own, theirs) = (backup.offsets, &bucket.start);
     let last = own.high_watermark.min(theirs.log_end) - 1;
     let epochs = epoch_at(&backup.epochs, last).zip(epoch_at(&theirs.epochs, last));
-    if epochs.is_some_and(|(ours, theirs)| ours != theirs) {
+    let held = backup.local_start.max(bucket.retained_start)..own.log_end;
+    // The node may read any of several copies, so all must pass.
+    let copies = bucket.segments.iter().filter(|one| one.start.max(held.start) < one.end.min(held.end));
+    Ok(if epochs.is_some_and(|(ours, theirs)| ours != theirs) {
         Choice::Diverged
     } else if theirs.log_end <= own.log_end
         || theirs.log_start == theirs.log_end && own.log_start < own.log_end
     {
         Choice::Backup
-    } else if bucket.missing.iter().any(|gap| gap.start < own.log_end && gap.end > backup.local_start) {
-        Choice::Damaged
-    } else {
+    } else if lineage::gaps(&bucket.segments, held.clone()).is_empty() && verify(copies.collect())? {
         Choice::Bucket
-    }
+    } else {
+        Choice::Damaged
+    })
+}
+
+/// Returns the overlapping segments that a backup relies on. `--verify` accepts one intact copy, but the node may read any.
+fn duplicates<'a>(backup: &TierState, bucket: &'a Tiered) -> Vec<&'a Segment> {
+    let all = lineage::overlaps(&bucket.segments).into_iter().flat_map(|(one, other, _)| [one, other]);
+    let needed = all.filter(|one| one.start < backup.local_start).map(|one| (one.id, one));
+    needed.collect::<BTreeMap<_, _>>().into_values().collect()
 }
 
 /// Changes the image and the logs, and the backup's report if there is one. `own` is the new node's store, and `kept` are
@@ -115,7 +131,12 @@ pub(crate) fn replace_logs_from_tier(
         let is_kept = kept.iter().any(|name| **name == *tiered.topic);
         if let Some(log) = logs.get(&key) {
             let (state, start) = (log.tier_state(), tiered.start.log_start);
-            let choice = choose(&state, &tiered);
+            let corrupt =
+                |segments: Vec<&Segment>| find_corrupt(remote.bucket, segments, remote.runtime, pace);
+            if let Some((_, error)) = corrupt(duplicates(&state, &tiered))?.pop_first() {
+                return Err(with_remedy(error).into());
+            }
+            let choice = choose(&state, &tiered, |copies| Ok(is_kept || corrupt(copies)?.is_empty()))?;
             if choice != Choice::Bucket || is_kept {
                 log.expire_before(deleted_end(choice, &state, &tiered), state.generation);
                 extension.oldest.extend(tiered.oldest_of_backup.map(|oldest| (name, oldest)));
@@ -163,7 +184,15 @@ fn note(choice: Choice, backup: &TierState, bucket: &Tiered) -> Option<String> {
             choice == Choice::Diverged,
             "the bucket has other records than the backup, as after an earlier restore",
         ),
-        (choice == Choice::Damaged, "its newer segments are not added, as objects before them are missing"),
+        (
+            choice == Choice::Damaged,
+            &format!(
+                "its newer segments, with the offsets {} to {}, are NOT ADDED, as objects before them are missing or corrupt. \
+                 To get them, put intact objects back and restore again, or restore a newer backup or the bucket alone",
+                backup.offsets.log_end,
+                bucket.start.log_end - 1
+            ),
+        ),
         (
             start < end,
             &format!("the offsets {start} to {} are LOST, as the bucket no longer has them", end - 1),
@@ -257,7 +286,37 @@ impl Extension {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::segment;
     use klamm_log::{Offsets, RemoteStart};
+
+    #[test]
+    fn the_backups_records_yield_only_to_verified_copies_or_to_a_known_deletion() {
+        let offsets = Offsets { high_watermark: 30, log_end: 30, ..Offsets::default() };
+        let backup = TierState { offsets, local_start: 10, ..TierState::default() };
+        let choice = |log_start: Offset, retained_start, corrupt| {
+            let start = RemoteStart { log_start, log_end: 40, ..RemoteStart::default() };
+            let segments = (log_start..40).step_by(10).map(|start| segment(start..start + 10)).collect();
+            let bucket = Tiered { start, segments, retained_start, ..Tiered::default() };
+            choose(&backup, &bucket, |read| Ok(read.iter().all(|one| Some(one.start) != corrupt)))
+                .expect("no request")
+        };
+        assert_eq!(
+            [choice(0, 0, Some(10)), choice(0, 0, Some(20)), choice(20, 0, None)],
+            [Choice::Damaged; 3]
+        );
+        assert_eq!(
+            [choice(0, 0, Some(0)), choice(0, 0, Some(30)), choice(20, 20, None)],
+            [Choice::Bucket; 3]
+        );
+    }
+
+    #[test]
+    fn only_duplicates_that_the_backup_relies_on_are_read() {
+        let segments = [0..10, 10..20, 10..15, 15..20, 20..30, 25..30].map(segment).into();
+        let bucket = Tiered { segments, ..Tiered::default() };
+        let read = duplicates(&TierState { local_start: 20, ..TierState::default() }, &bucket);
+        assert_eq!(Vec::from_iter(read.iter().map(|one| one.start..one.end)), [10..15, 10..20, 15..20]);
+    }
 
     #[test]
     fn the_bucket_replaces_only_a_log_that_it_continues_without_a_gap() {
@@ -267,8 +326,14 @@ mod tests {
         let choice = |log_end, epochs: &[(LeaderEpoch, Offset)], gap: Option<std::ops::Range<Offset>>| {
             let start = RemoteStart { log_end, epochs: epochs.to_vec(), ..RemoteStart::default() };
             let lacking = Vec::from_iter((log_end < 10).then_some(log_end..10));
-            let bucket = Tiered { start, missing: Vec::from_iter(gap), lacking, ..Tiered::default() };
-            let choice = choose(&backup, &bucket);
+            let gap = gap.unwrap_or(1..1);
+            let bucket = Tiered {
+                start,
+                segments: vec![segment(0..gap.start), segment(gap.end..log_end)],
+                lacking,
+                ..Tiered::default()
+            };
+            let choice = choose(&backup, &bucket, |_| Ok(true)).expect("no request");
             (choice, note(choice, &backup, &bucket).is_some())
         };
         assert_eq!(choice(30, &[(0, 0), (3, 15)], None), (Choice::Bucket, false));

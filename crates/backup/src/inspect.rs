@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use indicatif::HumanBytes;
 
 use crate::error::{BackupError, Result, failed};
-use crate::losses::{self, Loss};
+use crate::losses;
 use crate::manifest::FILES;
 use crate::offloaded::{Access, Tier};
 use crate::pace::Pace;
@@ -74,21 +74,15 @@ pub(crate) fn verify(
     let mut tier = Tier::open(access, &manifest, &repository.runtime)?;
     source::verify_and_mark_corrupt(repository, &mut manifest, pace)?;
     let missing = tier.missing(&manifest)?;
-    let damage = tier.damage(&manifest, pace)?;
     let stored = repository.sizes(&manifest)?;
     let mut sizes = stored.clone();
-    for (log, gaps) in manifest.offloaded.iter().zip(missing.iter().flatten()) {
-        let corrupt = damage
-            .iter()
-            .filter(|one| one.key == log.key())
-            .map(|one| Loss { offsets: one.offsets.clone(), is_corrupt: true });
-        let absent = gaps.iter().map(|gap| Loss { offsets: gap.clone(), is_corrupt: false });
-        losses::replace(log, corrupt.chain(absent), &mut sizes);
-    }
+    let damage = tier.verify(&manifest, &mut sizes, pace)?;
     let mut verdict = Verdict::of(&manifest, &sizes, &missing);
-    verdict.lacks.extend(damage.into_iter().map(|one| one.line));
+    verdict.lacks += &damage;
     // Format 1 has no series. Read-only credentials suffice for a verification.
-    if manifest.format > 1
+    if sizes != stored && !access.is_recorded_in(&manifest) {
+        verdict.lacks += "Warning: this result is not stored for --list and --keep, as the backup does not record this --remote.\n";
+    } else if manifest.format > 1
         && let Err(error) = losses::store(repository, &stored, &sizes)
     {
         verdict.lacks += &format!(

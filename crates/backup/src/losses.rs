@@ -1,5 +1,8 @@
 //! Offsets that `--verify` could not read from tiered storage. They count against every backup that relies on them.
 //!
+//! Only a verification of the location that a backup records changes the stored markers. A mirror or a mistyped location
+//! says nothing about it.
+//!
 //! Each range is an empty object among the files. Its name has no backup id, so no release prunes it: a later backup may
 //! rely on these offsets even if no kept one does.
 
@@ -13,6 +16,8 @@ use crate::manifest::{CORRUPT, FILES};
 use crate::offloaded::Offloaded;
 use crate::repository::Repository;
 use klamm_base::types::Offset;
+use klamm_remote::lineage;
+use klamm_remote::segment::Segment;
 
 const MISSING: &str = ".missing";
 
@@ -55,6 +60,14 @@ pub(crate) fn of(log: &Offloaded, sizes: &BTreeMap<String, u64>) -> Vec<Loss> {
     of_partition(log, sizes).iter().filter_map(|loss| loss.within(&log.offsets)).collect()
 }
 
+/// Returns the offsets of a log that none of its intact segments covers.
+pub(crate) fn find(log: &Offloaded, intact: &[Segment], corrupt: &[Segment]) -> impl Iterator<Item = Loss> {
+    lineage::gaps(intact, log.offsets.clone()).into_iter().map(|offsets| {
+        let is_corrupt = corrupt.iter().any(|one| one.start < offsets.end && one.end > offsets.start);
+        Loss { offsets, is_corrupt }
+    })
+}
+
 /// Replaces the markers in `sizes` by what a verification of a log has found. Offsets outside the log stay marked.
 pub(crate) fn replace(log: &Offloaded, found: impl Iterator<Item = Loss>, sizes: &mut BTreeMap<String, u64>) {
     let mut losses: Vec<_> = found.filter_map(|loss| loss.within(&log.offsets)).collect();
@@ -84,6 +97,15 @@ mod tests {
     fn log(partition: i32, offsets: &Range<Offset>) -> Offloaded {
         let fields = serde_json::json!({"topic": "t", "topic_id": "", "partition": partition, "offsets": offsets, "epochs": []});
         serde_json::from_value(fields).expect("valid fields")
+    }
+
+    #[test]
+    fn an_offset_is_lost_only_without_an_intact_copy() {
+        use crate::tests::segment;
+        let (intact, corrupt) = ([segment(0..15), segment(20..30)], [segment(0..10), segment(10..20)]);
+        let whole = log(0, &(0..40));
+        let losses = find(&whole, &intact, &corrupt).map(|loss| (loss.offsets, loss.is_corrupt));
+        assert_eq!(Vec::from_iter(losses), [(15..20, true), (30..40, false)]);
     }
 
     #[test]

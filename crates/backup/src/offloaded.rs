@@ -1,23 +1,24 @@
 //! Records of a backup that are only in tiered storage, and whether that still has them.
 
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
+use uuid::Uuid;
 
 use crate::error::{BackupError, Result, failed};
 use crate::manifest::Manifest;
 use crate::pace::Pace;
-use crate::parallel;
 use crate::repository::open_bucket;
 use crate::source::RANGE_CHUNKS;
+use crate::{losses, parallel};
 use klamm_base::types::{LeaderEpoch, Offset, TopicIdPartition, kafka_id, parse_kafka_id};
 use klamm_log::Partition;
 use klamm_remote::bucket::{Bucket, Found, Location};
-use klamm_remote::lineage;
 use klamm_remote::segment::Segment;
+use klamm_remote::{RemoteError, lineage};
 
 /// The first records of a log, which its node has deleted after their copy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,11 +75,26 @@ impl Offloaded {
 /// For each of a backup's offloaded logs, the offsets that tiered storage lacks. Otherwise why that is unknown.
 pub(crate) type Missing = std::result::Result<Vec<Vec<Range<Offset>>>, String>;
 
-/// A segment that fails its check.
-pub(crate) struct Damage {
-    pub key: TopicIdPartition,
-    pub offsets: Range<Offset>,
-    pub line: String,
+/// Downloads segments, and returns the errors of the corrupt ones by their ids.
+pub(crate) fn find_corrupt(
+    bucket: &Bucket,
+    segments: Vec<&Segment>,
+    runtime: &Handle,
+    pace: Pace<'_>,
+) -> Result<BTreeMap<Uuid, RemoteError>> {
+    if segments.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let stage = pace.stage("read from tiered storage", segments.iter().map(|one| one.bytes).sum());
+    let errors = parallel::map(segments, parallel::TRANSFERS, |segment| {
+        let reading =
+            bucket.verify(segment, stage.chunk_bytes() * RANGE_CHUNKS, |bytes| stage.advance(bytes));
+        match runtime.block_on(reading) {
+            Err(BackupError::Remote(error)) if error.is_damage => Ok(Some((segment.id, error))),
+            other => other.map(|()| None),
+        }
+    })?;
+    Ok(errors.into_iter().flatten().collect())
 }
 
 /// Tiered storage, as far as a command can read it. Its calls block.
@@ -98,6 +114,18 @@ pub(crate) struct Access<'a> {
     pub instance_credentials: bool,
 }
 
+impl Access<'_> {
+    /// True if it reaches the location that a backup has recorded, in any spelling.
+    pub fn is_recorded_in(self, manifest: &Manifest) -> bool {
+        let canonical = |url: &str| {
+            let location = Location::parse(url).ok()?;
+            let path = location.directory().and_then(|path| path.canonicalize().ok());
+            Some(path.map_or(location, |path| Location::of_directory(&path)).to_string())
+        };
+        self.url.is_none_or(|url| canonical(url) == manifest.remote.as_deref().and_then(canonical))
+    }
+}
+
 impl<'a> Tier<'a> {
     /// Opens the location that this backup has recorded. Only one that the user has named must be readable.
     pub fn open(access: Access<'_>, manifest: &Manifest, runtime: &'a Handle) -> Result<Self> {
@@ -115,29 +143,40 @@ impl<'a> Tier<'a> {
         Ok(Self { runtime, bucket, is_named: access.url.is_some(), listed: HashMap::new() })
     }
 
-    /// Downloads the segments that [`Self::missing`] has found for a backup, and returns the damaged ones.
-    pub fn damage(&self, manifest: &Manifest, pace: Pace<'_>) -> Result<Vec<Damage>> {
-        let Ok(bucket) = &self.bucket else { return Ok(Vec::new()) };
-        let mut needed = Vec::new();
-        for log in &manifest.offloaded {
+    /// Downloads the segments that [`Self::missing`] has found for a backup, and updates the markers in `sizes`. Returns a
+    /// line for each corrupt segment.
+    pub fn verify(
+        &self,
+        manifest: &Manifest,
+        sizes: &mut BTreeMap<String, u64>,
+        pace: Pace<'_>,
+    ) -> Result<String> {
+        let Ok(bucket) = &self.bucket else { return Ok(String::new()) };
+        let of_log = |log: &Offloaded| {
             let segments = self.listed.get(&log.key()).into_iter().flat_map(|found| log.segments(found));
-            needed.extend(segments.filter(|one| one.start < log.offsets.end).map(|one| (log, one)));
-        }
-        let stage = pace.stage("read from tiered storage", needed.iter().map(|(_, one)| one.bytes).sum());
-        let damage = parallel::map(needed, parallel::TRANSFERS, |(log, segment)| {
-            let reading =
-                bucket.verify(&segment, stage.chunk_bytes() * RANGE_CHUNKS, |bytes| stage.advance(bytes));
-            match self.runtime.block_on(reading) {
-                Err(BackupError::Remote(error)) if error.is_damage => {
-                    let offsets = segment.start..segment.end;
-                    let records = log.name(std::slice::from_ref(&offsets));
-                    let line = format!("Tiered storage cannot return all of {records}: {error}.\n");
-                    Ok(Some(Damage { key: log.key(), offsets, line }))
-                }
-                other => other.map(|()| None),
+            segments.filter(|one| one.start < log.offsets.end).collect()
+        };
+        let needed: Vec<Vec<Segment>> = manifest.offloaded.iter().map(of_log).collect();
+        let errors = find_corrupt(bucket, needed.iter().flatten().collect(), self.runtime, pace)?;
+        let mut lines = String::new();
+        for (log, segments) in manifest.offloaded.iter().zip(needed) {
+            let (corrupt, intact): (Vec<_>, Vec<_>) =
+                segments.into_iter().partition(|one| errors.contains_key(&one.id));
+            losses::replace(log, losses::find(log, &intact, &corrupt), sizes);
+            for one in corrupt {
+                let lost =
+                    lineage::gaps(&intact, one.start.max(log.offsets.start)..one.end.min(log.offsets.end));
+                let error = &errors[&one.id];
+                lines += &if lost.is_empty() {
+                    format!(
+                        "Warning: {error}. Other segments have the backup's records: move this one's objects out of the bucket before a restore.\n"
+                    )
+                } else {
+                    format!("Tiered storage cannot return all of {}: {error}.\n", log.name(&lost))
+                };
             }
-        })?;
-        Ok(damage.into_iter().flatten().collect())
+        }
+        Ok(lines)
     }
 
     /// After one failure it sends no further requests, each of which could take half a minute.

@@ -43,6 +43,13 @@ pub(crate) struct Order<'a> {
     pub instance_credentials: bool,
 }
 
+/// The backup to restore, and the tiered storage that it relies on.
+struct Chosen<'a> {
+    repository: &'a Repository,
+    manifest: Manifest,
+    tier: Tier<'a>,
+}
+
 /// Opened sources. The stores are copies, which the plan may change.
 struct Stores {
     opened: Vec<Recovery>,
@@ -55,7 +62,7 @@ struct Stores {
 pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result<Outcome> {
     let Order { data, is_dry_run, .. } = *order;
     let leftovers = [NewDataDirectory::check(data)?, vec![data.join(STAGING)]].concat();
-    let backup = order.backup.map(|(repository, id)| choose(repository, id)).transpose()?;
+    let backup = order.backup.map(|(repository, id)| choose(order, repository, id)).transpose()?;
     let scratch = prepare(order, backup.as_ref(), &leftovers)?;
     let remote = order.bucket.map(|bucket| Remote::read(bucket, is_dry_run, runtime, pace)).transpose()?;
     let target = if is_dry_run { None } else { Some(NewDataDirectory::begin(data)?) };
@@ -64,9 +71,7 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
         .as_ref()
         .map_or((&*temporary, Placement::Temporary), |one| (one.staging(), Placement::Lasting));
     let Stores { opened, mut image, mut logs, mut backed } = match (backup, &remote) {
-        (Some((repository, manifest)), _) => {
-            open_backup(order, repository, manifest, first, scratch.path(), pace)?
-        }
+        (Some(chosen), _) => open_backup(order, chosen, first, scratch.path(), pace)?,
         (None, Some(remote)) => {
             let opened = remote.open_store(first.0)?;
             let logs = merge::choose(&remote.image, [&**opened.logs()].into_iter());
@@ -142,18 +147,21 @@ pub(crate) fn run(order: &Order<'_>, runtime: &Handle, pace: Pace<'_>) -> Result
 }
 
 /// Returns a backup with its largest node first, as the others' logs are copied twice.
-fn choose<'a>(repository: &'a Repository, id: Option<&str>) -> Result<(&'a Repository, Manifest)> {
+fn choose<'a>(order: &Order<'_>, repository: &'a Repository, id: Option<&str>) -> Result<Chosen<'a>> {
     let mut manifest = repository.choose(id)?;
+    let access =
+        Access { url: order.bucket.map(Bucket::url), instance_credentials: order.instance_credentials };
+    let mut tier = Tier::open(access, &manifest, &repository.runtime)?;
     if id.is_none() {
-        check_default(repository, &manifest)?;
+        check_default(repository, &manifest, &mut tier)?;
     }
     repository.check_files(&manifest)?;
     manifest.nodes.sort_by_key(|node| std::cmp::Reverse(node.bytes()));
-    Ok((repository, manifest))
+    Ok(Chosen { repository, manifest, tier })
 }
 
 /// Refuses to choose a backup if another may be the right one.
-fn check_default(repository: &Repository, manifest: &Manifest) -> Result<()> {
+fn check_default(repository: &Repository, manifest: &Manifest, tier: &mut Tier<'_>) -> Result<()> {
     let (ids, shown) = (repository.ids()?, &repository.shown);
     let Some((newest, chosen)) = ids.last().zip(manifest.id()) else { return Ok(()) };
     let writer = repository.manifest(newest)?.writer;
@@ -167,16 +175,19 @@ fn check_default(repository: &Repository, manifest: &Manifest) -> Result<()> {
         ));
     }
     let sizes = repository.sizes(manifest)?;
-    let is_complete =
-        |id: &&String| repository.manifest(id).is_ok_and(|one| State::of(&one, &sizes) == State::Complete);
-    if State::of(manifest, &sizes) != State::Complete
+    let verdict = Verdict::of(manifest, &sizes, &tier.missing(manifest)?);
+    let is_complete = |id: &&String| {
+        let state = repository.manifest(id).and_then(|one| Ok(State::of(&one, &sizes, &tier.missing(&one)?)));
+        matches!(state, Ok(State::Complete))
+    };
+    if verdict.state != State::Complete
         && let Some(older) = ids.iter().rfind(is_complete)
     {
         if State::of_files(manifest, &sizes) != State::Damaged {
             return failed(format!(
                 "{}Restore the other records of the newest backup in {shown} with --id {chosen}, or the newest complete one \
                  with --id {older}",
-                Verdict::of(manifest, &sizes, &Ok(Vec::new())).lacks
+                verdict.lacks
             ));
         }
         return failed(format!(
@@ -187,20 +198,17 @@ fn check_default(repository: &Repository, manifest: &Manifest) -> Result<()> {
 }
 
 /// Checks the disk space before anything is copied. Returns a directory in TMPDIR.
-fn prepare(
-    order: &Order<'_>,
-    backup: Option<&(&Repository, Manifest)>,
-    leftovers: &[PathBuf],
-) -> Result<Temporary> {
-    let Some((repository, manifest)) = backup else { return room::scratch(&std::env::temp_dir(), 0) };
+fn prepare(order: &Order<'_>, backup: Option<&Chosen<'_>>, leftovers: &[PathBuf]) -> Result<Temporary> {
+    let Some(Chosen { repository, manifest, .. }) = backup else {
+        return room::scratch(&std::env::temp_dir(), 0);
+    };
     room::check(order.data, leftovers, manifest.nodes[0].bytes())?;
     source::scratch(repository, manifest.nodes.iter().skip(usize::from(!order.is_dry_run)))
 }
 
 fn open_backup(
     order: &Order<'_>,
-    repository: &Repository,
-    mut manifest: Manifest,
+    Chosen { repository, mut manifest, mut tier }: Chosen<'_>,
     first: (&Path, Placement),
     scratch: &Path,
     pace: Pace<'_>,
@@ -226,11 +234,10 @@ fn open_backup(
     let logs = merge::choose(&image, opened.iter().map(|one| &**one.logs()));
     let mut partitions = coverage::describe(&image, &logs, &Vec::from_iter(&censuses));
     manifest.describe(&censuses);
-    let access = Access { url: None, instance_credentials: order.instance_credentials };
     let missing = match order.bucket {
         // The bucket's part of the report has them.
         Some(_) => Ok(Vec::new()),
-        None => Tier::open(access, &manifest, &repository.runtime)?.missing(&manifest)?,
+        None => tier.missing(&manifest)?,
     };
     let sizes = repository.sizes(&manifest)?;
     let absent = manifest.offloaded.iter().zip(missing.iter().flatten()).filter(|(_, gaps)| !gaps.is_empty());

@@ -128,23 +128,26 @@ impl Hold {
         if self.kept.contains("*") {
             return Some("*".to_owned());
         }
-        let expiring = self.expiring(image, logs, config, now_ms)?;
+        let expiring = self.expiring(image, logs, config, now_ms);
+        if expiring.is_empty() {
+            return None;
+        }
         let (file, _) = config.with_stored(&BTreeMap::new(), &BTreeMap::new());
-        list_of(expiring.split(',').chain(file.held_topics()))
+        list_of(expiring.into_iter().chain(file.held_topics()))
     }
 
-    /// Returns the list of the topics in which the first check of retention would delete something.
-    fn expiring(
-        &self,
-        image: &Image,
+    /// Returns the topics in which the first check of retention would delete something.
+    fn expiring<'a>(
+        &'a self,
+        image: &'a Image,
         logs: &LogManager,
         config: &BrokerConfig,
         now_ms: TimestampMs,
-    ) -> Option<String> {
+    ) -> Vec<&'a str> {
         // The restore has renewed the committed offsets. Consumers get at least half of their retention time to return.
         let is_late = now_ms - self.restored_ms > i64::from(config.offsets_retention_minutes) * 60_000 / 2;
         if is_late {
-            return self.list.clone();
+            return self.list.iter().flat_map(|list| list.split(',')).collect();
         }
         let (none, check_ms) = (BTreeMap::new(), now_ms.saturating_add(config.log_initial_task_delay_ms));
         let stored = |resource: ConfigResource| image.config(&resource).map_or(&none, |values| &**values);
@@ -167,11 +170,10 @@ impl Hold {
             self.kept.contains(&*topic.name) || topic.partitions().any(|(number, _)| expires(number))
         });
         let held: BTreeSet<_> = config.held_topics().collect();
-        list_of(
-            needed
-                .map(|topic| &*topic.name)
-                .filter(|name| may_be_tiered(name) && (held.contains(name) || held.contains("*"))),
-        )
+        needed
+            .map(|topic| &*topic.name)
+            .filter(|name| may_be_tiered(name) && (held.contains(name) || held.contains("*")))
+            .collect()
     }
 }
 

@@ -14,6 +14,7 @@ use crate::capture::Preference;
 use crate::error::{BackupError, Result, at, failed};
 use crate::lineage::{self, Writer};
 use crate::manifest::{self, CORRUPT, Entry, FILES, FORMAT, Manifest};
+use crate::offloaded::Missing;
 use crate::repository::{MANIFESTS, NEWEST, Repository, UNFINISHED, manifest_name};
 use crate::verdict::State;
 use crate::{layout, parallel, target};
@@ -262,40 +263,50 @@ impl<'a> Run<'a> {
     /// Deletes all but the newest `keep` backups and the newest complete one, and then all files without a backup. Damaged
     /// backups displace only each other, as do those with a loss in tiered storage, and those of a rival stay.
     /// Returns the number of deleted backups.
-    pub fn prune(&self, keep: Option<usize>, writer: &Writer) -> Result<usize> {
-        let (repository, keep) = (self.repository, keep.unwrap_or(usize::MAX));
+    pub fn prune(
+        &self,
+        keep: Option<usize>,
+        writer: &Writer,
+        mut missing: impl FnMut(&Manifest) -> Result<Missing>,
+    ) -> Result<usize> {
+        let repository = self.repository;
         let files = repository.runtime.block_on(repository.bucket()?.list_written(FILES))?;
         let sizes = repository.list(FILES)?;
         let (mut used, mut expired) = (HashSet::<String>::new(), Vec::new());
-        let (mut intact, mut damaged, mut with_loss, mut has_complete) = (0, 0, 0, false);
-        let mut spared = writer.spared(manifest::second_of(&self.id).unwrap_or(0) * 1_000);
+        let (mut intact, mut damaged, mut with_loss) = (0, 0, 0);
+        // Of the whole series (`None`) and of each spared cluster, the newest complete backup stays. So does the newest with
+        // complete files, as a loss in tiered storage leaves its other records intact.
+        let spared = writer.spared(manifest::second_of(&self.id).unwrap_or(0) * 1_000);
+        let mut needs_complete: Vec<_> = spared.into_iter().map(Some).chain([None]).collect();
+        let mut needs_files = needs_complete.clone();
         for id in repository.ids()?.into_iter().rev() {
-            if intact >= keep && has_complete && spared.is_empty() && writer.rival.is_none() {
+            if keep.is_some_and(|keep| intact >= keep) && needs_complete.is_empty() && writer.rival.is_none()
+            {
                 expired.push(id);
                 continue;
             }
             let manifest = kept_manifest(repository, &id)?;
-            let state = State::of(&manifest, &sizes);
-            let is_kept = match state {
-                _ if writer.rival.is_some() && !writer.lineage.includes(&id, &manifest.writer.lineage) => {
-                    true
-                }
-                State::Damaged | State::Incomplete if state != State::of_files(&manifest, &sizes) => {
+            let lineage = &manifest.writer.lineage;
+            let is_rivals = writer.rival.is_some() && !writer.lineage.includes(&id, lineage);
+            let mut is_kept = true;
+            if let Some(keep) = keep.filter(|_| !is_rivals) {
+                let (state, of_files) =
+                    (State::of(&manifest, &sizes, &missing(&manifest)?), State::of_files(&manifest, &sizes));
+                is_kept = if state != of_files {
                     with_loss += 1;
-                    intact < keep && with_loss <= keep
-                }
-                State::Damaged => {
+                    intact + with_loss <= keep
+                } else if state == State::Damaged {
                     damaged += 1;
                     intact < keep && damaged <= keep
-                }
-                State::Complete | State::Incomplete => {
+                } else {
                     intact += 1;
-                    let is_complete = state == State::Complete;
-                    let is_spared = is_complete
-                        && spared.extract_if(.., |one| *one == manifest.writer.lineage.0).count() > 0;
-                    is_complete && !std::mem::replace(&mut has_complete, true) || is_spared || intact <= keep
+                    intact <= keep
+                };
+                for (state, needs) in [(state, &mut needs_complete), (of_files, &mut needs_files)] {
+                    is_kept |= state == State::Complete
+                        && needs.extract_if(.., |one| one.is_none_or(|one| one == lineage.0)).count() > 0;
                 }
-            };
+            }
             if is_kept {
                 used.extend(manifest.nodes.into_iter().flat_map(|node| node.files).map(|file| file.object));
             } else {

@@ -27,8 +27,10 @@ pub(crate) struct Tiered {
     pub start: RemoteStart,
     /// Offsets, as text, that are known to be lost.
     pub lost: Vec<String>,
-    /// Offsets within the log whose objects are missing or incomplete.
-    pub missing: Vec<Range<Offset>>,
+    /// Those whose objects are complete.
+    pub segments: Vec<Segment>,
+    /// Offset below which the cluster is known to have deleted the records. The log starts later if objects are missing.
+    pub retained_start: Offset,
     pub oldest: Option<Oldest>,
     /// False if the last segment may be another cluster's.
     pub is_confirmed: bool,
@@ -113,7 +115,7 @@ pub(crate) fn find_logs(
     ))
 }
 
-fn with_remedy(error: RemoteError) -> RemoteError {
+pub(crate) fn with_remedy(error: RemoteError) -> RemoteError {
     if !error.is_damage {
         return error;
     }
@@ -166,13 +168,15 @@ async fn find_log(
         return Err(bucket.damaged_indexes(later, problem));
     }
     compare_overlaps(bucket, &own).await?;
-    let missing = lineage::gaps(&segments(&own, Found::is_intact), start.log_start..start.log_end);
+    let intact = segments(&own, Found::is_intact);
+    let missing = lineage::gaps(&intact, start.log_start..start.log_end);
     Ok(Tiered {
         topic: Arc::clone(topic),
         lost: describe(&known, &start, &missing, deleted_end, &left_out),
         oldest: oldest(segments(&own, |_| true), start.log_start..start.log_end),
         is_confirmed: newest.is_none_or(|newest| history.confirms(newest)),
-        missing,
+        segments: intact,
+        retained_start: known.start.max(start.epochs.first().map_or(0, |(_, first)| *first)),
         start,
         ..Tiered::default()
     })

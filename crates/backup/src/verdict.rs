@@ -18,11 +18,12 @@ pub(crate) enum State {
 }
 
 impl State {
-    /// The state of a backup, as far as the repository records it. `sizes` are those of its objects.
-    pub fn of(manifest: &Manifest, sizes: &BTreeMap<String, u64>) -> Self {
+    /// The state of a backup, by the markers and the listing of tiered storage. `sizes` are those of the repository's objects.
+    pub fn of(manifest: &Manifest, sizes: &BTreeMap<String, u64>, missing: &Missing) -> Self {
         let losses = manifest.offloaded.iter().flat_map(|log| losses::of(log, sizes));
         losses
             .map(|loss| if loss.is_corrupt { Self::Damaged } else { Self::Incomplete })
+            .chain(missing.iter().flatten().flatten().map(|_| Self::Incomplete))
             .fold(Self::of_files(manifest, sizes), Self::max)
     }
 
@@ -55,7 +56,7 @@ pub(crate) struct Verdict {
 
 impl Verdict {
     pub fn of(manifest: &Manifest, sizes: &BTreeMap<String, u64>, missing: &Missing) -> Self {
-        let (state, logs) = (State::of(manifest, sizes), manifest.offloaded.iter());
+        let (state, logs) = (State::of(manifest, sizes, missing), manifest.offloaded.iter());
         let mut verdict = Self {
             state,
             is_verified: manifest.files().all(|file| file.is_checked),
@@ -78,7 +79,6 @@ impl Verdict {
         match missing {
             _ if names.is_empty() => {}
             Ok(_) => {
-                verdict.state = state.max(State::Incomplete);
                 verdict.lacks +=
                     &format!("These records are neither in the backup nor in tiered storage: {list}.\n");
             }

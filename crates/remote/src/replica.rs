@@ -139,6 +139,11 @@ impl Round<'_> {
         segments: &[Arc<Segment>],
     ) -> Result<View, RemoteError> {
         let Self { tier, log, .. } = *self;
+        // A restored copy keeps its records, as the owner may delete or have lost the segments. Unlike the claim, this check
+        // neither writes nor remembers an outage.
+        if let Some(owner) = tier.found_owner().await? {
+            tier.check_owner(&owner)?;
+        }
         let (mut confirmed, mut result) = (Vec::new(), Ok(()));
         for segment in segments.iter().take(STEP_SEGMENTS) {
             result = tier.bucket.confirm(segment).await;

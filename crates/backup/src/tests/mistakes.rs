@@ -13,7 +13,9 @@ use crate::error::Result;
 use crate::founding::extend_lineage;
 use crate::lineage::Lineage;
 use crate::manifest::{Checksum, Manifest};
+use crate::offloaded::Access;
 use crate::repository::manifest_name;
+use crate::series::Run;
 use crate::wire::Request;
 use klamm_base::clock::Clock;
 use klamm_base::types::kafka_id;
@@ -202,4 +204,29 @@ fn pruning_leaves_a_directory_that_was_restored_into_the_location() {
         assert!(running.backup_on(keep(1)).unwrap().contains("1 older backup(s) were deleted"));
         assert!(contents(&running.path(name)) == before, "{name}");
     }
+}
+
+#[test]
+fn a_listed_loss_prunes_neither_the_last_complete_backup_nor_the_originals_newest() {
+    let running = Running::new();
+    (0..3).for_each(|_| drop(running.backup(FREELY).unwrap()));
+    let (copy, repository) = (copy_of(&running), running.repository());
+    (0..2).for_each(|_| drop(copy(Terms::default()).unwrap()));
+    let (ids, writer) = (repository.ids().unwrap(), repository.choose(None).unwrap().writer);
+    let missing =
+        |one: &Manifest| Ok(Ok(vec![Vec::from_iter((one.id().unwrap() != ids[0]).then_some(0..1))]));
+    Run::begin(&repository, 0, [1].into()).unwrap().prune(Some(1), &writer, missing).unwrap();
+    assert_eq!(repository.ids().unwrap(), [&*ids[0], &*ids[2], &*ids[4]]);
+}
+
+#[test]
+fn only_another_spelling_counts_as_the_recorded_bucket() {
+    let is_recorded = |url, recorded: Option<&str>| {
+        let manifest = Manifest { remote: recorded.map(str::to_owned), ..Manifest::default() };
+        Access { url: Some(url), ..Access::default() }.is_recorded_in(&manifest)
+    };
+    let here = std::env::current_dir().unwrap();
+    assert!(is_recorded("./", here.to_str()) && is_recorded("s3://tier/a/", Some("s3://tier/a")));
+    assert!(!is_recorded("..", here.to_str()) && !is_recorded("s3://tier", Some("s3://tier/a")));
+    assert!(!is_recorded("s3://tier", None));
 }

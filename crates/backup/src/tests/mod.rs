@@ -10,12 +10,14 @@ mod series;
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
+use uuid::Uuid;
 
 use crate::backup::Terms;
 use crate::capture::Scope;
@@ -29,12 +31,14 @@ use crate::restore::Order;
 use crate::wire::{Ask, Request};
 use crate::{Checkpoints, backup, inspect, restore};
 use klamm_base::clock::Clock;
+use klamm_base::types::{Offset, TopicIdPartition};
 use klamm_config::cluster::Controllers;
 use klamm_log::{Origin, Partition, ReadUpTo};
 use klamm_metadata::Image;
 use klamm_metadata::recover::Recovery;
 use klamm_metadata::testing::Node;
 use klamm_protocol::batch::{BatchBuilder, BatchView};
+use klamm_remote::segment::{Segment, State};
 use klamm_storage::{CHECKPOINTS_DIRECTORY, Durability, Ops, Store};
 
 const FREELY: Pace<'static> = Pace { throttle: None, is_interrupted: &|| false };
@@ -148,6 +152,24 @@ impl Running {
     fn values_in(&self, name: &str) -> Vec<Bytes> {
         let restored = Recovery::examine(&self.path(name), &Controllers::ThisNode).unwrap();
         values(&restored.logs().get(self.log.topic_id(), 0).unwrap())
+    }
+}
+
+pub(crate) fn segment(Range { start, end }: Range<Offset>) -> Segment {
+    Segment {
+        topic: TOPIC.into(),
+        partition: TopicIdPartition { topic_id: Uuid::nil(), partition: 0 },
+        id: Uuid::from_u64_pair(start.unsigned_abs(), end.unsigned_abs()),
+        start,
+        end,
+        bytes: 1,
+        max_timestamp: 0,
+        epochs: vec![(0, start)],
+        broker: 1,
+        began_ms: 0,
+        may_have_aborts: false,
+        custom: None,
+        state: State::Copied,
     }
 }
 

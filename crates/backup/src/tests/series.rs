@@ -144,7 +144,10 @@ fn a_run_that_was_overtaken_publishes_and_deletes_nothing() {
     assert_eq!(repository.ids().unwrap().len(), 1);
     let earlier = Run::begin(&repository, 0, [1].into()).unwrap();
     running.backup(FREELY).unwrap();
-    assert_fails(earlier.prune(Some(1), &crate::lineage::Writer::default()), "has taken over");
+    assert_fails(
+        earlier.prune(Some(1), &crate::lineage::Writer::default(), |_| Ok(Ok(Vec::new()))),
+        "has taken over",
+    );
     for id in repository.ids().unwrap() {
         running.verify(Some(&id)).unwrap();
     }

@@ -157,6 +157,25 @@ async fn another_clusters_bucket_is_not_changed() {
 }
 
 #[tokio::test]
+async fn local_records_stay_while_another_cluster_owns_their_copy() {
+    let broker = Broker::new();
+    let mut world = broker.partition();
+    let releasing = klamm_config::TopicConfig::clone(&world.log.config());
+    let mut keeping = releasing.clone();
+    keeping.local_retention_bytes = 1 << 30;
+    world.log.set_config(&keeping.into());
+    world.write_segment(3, 10).await;
+    begin_segment(&world).await;
+    assert_eq!((world.round().await, world.view().copied_after(0).count()), (Some(Ok(())), 1));
+    world.log.set_config(&releasing.into());
+    let own = world.tier.found_owner().await.unwrap().unwrap();
+    for (owner, expected) in [("other id".to_owned(), (false, 0)), (own, (true, 3))] {
+        world.tier.bucket.put(crate::bucket::OWNER, owner).await.unwrap();
+        assert_eq!((world.round().await.unwrap().is_ok(), world.log.local_start()), expected);
+    }
+}
+
+#[tokio::test]
 async fn local_records_stay_if_this_brokers_bucket_lacks_their_copy() {
     let broker = Broker::new();
     let mut world = broker.partition();
