@@ -391,6 +391,17 @@ def test_a_commit_that_is_older_than_the_records_is_reported(kafka: Kafka, tmp_p
     assert committed(kafka, "g", "t", 0) == 2
 
 
+def test_a_strict_seed_fails_until_an_older_commit_is_deleted(kafka: Kafka, tmp_path: Path) -> None:
+    seed(kafka, tmp_path, "topics: { t: {} }\ngroups: { g: { t: start } }").check_returncode()
+    file = tmp_path / "seed.yaml"
+    file.write_text(THREE + "\ngroups: { g: { t: { 0: 2 } } }", encoding="utf-8")
+    first, second = (run(kafka, "seed", file, "--strict") for _ in range(2))
+    assert (first.returncode, second.returncode) == (1, 1)
+    run(kafka, *second.stderr.split("run klamm ")[1].split()).check_returncode()
+    run(kafka, "seed", file, "--strict").check_returncode()
+    assert committed(kafka, "g", "t", 0) == 2
+
+
 def test_records_that_are_added_to_a_dump_are_loaded_with_warnings(kafka: Kafka, tmp_path: Path) -> None:
     seed(kafka, tmp_path, "topics: { t: { partitions: 2 } }").check_returncode()
     output(kafka, "dump", tmp_path / "saved", "--topic", "t")

@@ -19,6 +19,7 @@ pub(super) async fn plan<'a>(
     cluster: &Cluster,
     contents: &Contents<'a>,
     topics: &[TopicPlan<'_>],
+    is_strict: bool,
     skipped: &mut BTreeSet<&'a str>,
     warnings: &mut Vec<String>,
 ) -> Result<Vec<(&'a str, Offsets)>, Failure> {
@@ -69,6 +70,10 @@ pub(super) async fn plan<'a>(
                     if found != offset
                         && topics.get(seed.topic).is_some_and(|topic| topic.fills_empty_topic())
                     {
+                        // Once the records are loaded, another run would take the commit for progress.
+                        if is_strict {
+                            return Err(stale_refusal(group, &key, found));
+                        }
                         skipped.insert(*group);
                         warnings.push(stale_commit(group, &key, found, offset));
                     }
@@ -112,6 +117,17 @@ fn stale_commit(group: &str, key: &TopicPartition, found: Offset, wanted: Offset
          the file's offset, stop its consumers and run klamm consumer-groups --reset-offsets --group {group} --topic \
          {topic}:{partition} --to-offset {wanted} --execute"
     )
+}
+
+fn stale_refusal(
+    group: &str,
+    TopicPartition { topic, partition }: &TopicPartition,
+    found: Offset,
+) -> Failure {
+    Failure::Failed(format!(
+        "group {group} has committed offset {found} of {topic}-{partition} before its records are loaded, so nothing was written. \
+         Before you seed again, stop its consumers and run klamm consumer-groups --delete-offsets --group {group} --topic {topic}"
+    ))
 }
 
 fn warn_of_skipped(topic: &str, warnings: &mut Vec<String>) {

@@ -79,10 +79,22 @@ pub async fn fill_at(
     now_ms: Option<TimestampMs>,
     warnings: &mut Vec<String>,
 ) -> Result<Summary, Failure> {
+    fill_with(file, client, now_ms, false, warnings).await
+}
+
+/// Like [`fill_at`]. A strict seed writes nothing while a group has a commit that is older than the records.
+pub async fn fill_with(
+    file: &Path,
+    client: impl Future<Output = Result<Arc<Cluster>, Failure>>,
+    now_ms: Option<TimestampMs>,
+    is_strict: bool,
+    warnings: &mut Vec<String>,
+) -> Result<Summary, Failure> {
     let tree = document::read(file)?;
     let contents = document::contents(&tree, file.parent().unwrap_or_else(|| Path::new(".")))
         .map_err(Failure::Failed)?;
-    apply(&client.await?, &contents, now_ms.unwrap_or_else(|| Clock::system().now_ms()), warnings).await
+    apply(&client.await?, &contents, now_ms.unwrap_or_else(|| Clock::system().now_ms()), is_strict, warnings)
+        .await
 }
 
 /// Checks and writes the contents of a file. Returns a summary.
@@ -90,6 +102,7 @@ async fn apply<'a>(
     cluster: &Arc<Cluster>,
     contents: &'a Contents<'a>,
     now_ms: TimestampMs,
+    is_strict: bool,
     warnings: &mut Vec<String>,
 ) -> Result<Summary, Failure> {
     let users = access::plan(cluster, contents).await?;
@@ -125,7 +138,7 @@ async fn apply<'a>(
         plans.push(TopicPlan::new(cluster, seed, serializers, found, now_ms, warnings).await?);
     }
     let mut skipped = BTreeSet::new();
-    let mut commits = commits::plan(cluster, contents, &plans, &mut skipped, warnings).await?;
+    let mut commits = commits::plan(cluster, contents, &plans, is_strict, &mut skipped, warnings).await?;
 
     let new: Vec<_> = plans.iter().filter(|plan| plan.is_new).map(|plan| plan.seed).collect();
     let mut created = topics::create(cluster, &new).await.map_err(|failure| incomplete("", &failure))?;

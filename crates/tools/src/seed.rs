@@ -41,7 +41,7 @@ impl Run for Seed {
             }
         };
         let mut warnings = Vec::new();
-        let summary = klamm_seed::fill_at(&self.file, client, self.now, &mut warnings).await;
+        let summary = klamm_seed::fill_with(&self.file, client, self.now, self.strict, &mut warnings).await;
         warnings.iter().for_each(|warning| warn(warning));
         let klamm_seed::Summary { text, has_skipped } = summary?;
         if self.strict && has_skipped {
