@@ -1,5 +1,6 @@
 //! Conditions that an operator should act on: the one list behind `klamm doctor`, the console and the metric of problems.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use super::cluster::{listener_names, vote};
@@ -11,7 +12,7 @@ use klamm_base::platform;
 use klamm_base::types::{
     CLUSTER_METADATA_TOPIC_ID, CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC,
 };
-use klamm_config::dynamic::RELEASE_RETENTION;
+use klamm_config::dynamic::{RELEASE_RETENTION, RETENTION_HOLD};
 use klamm_config::listener::host_port;
 use klamm_log::Partition;
 use klamm_metadata::controller::topics::spread_replicas;
@@ -86,8 +87,20 @@ fn held_topics(broker: &BrokerHandles, sees: Sees<'_>) -> Option<Finding> {
         .for_each(|name| names.add(text::name(name)));
     let cause =
         format!("Retention deletes nothing from these topics, so that their restored records stay: {names}.");
+    let (file, _) = config.with_stored(&BTreeMap::new(), &BTreeMap::new());
+    let is_stored = broker
+        .metadata
+        .image()
+        .config(&ConfigResource::cluster())
+        .is_some_and(|values| values.contains_key(RETENTION_HOLD));
+    let edit = format!("remove {RETENTION_HOLD} from this node's configuration and restart it");
+    let release = match (file.held_topics().next(), is_stored) {
+        (None, _) => format!("run `{RELEASE_RETENTION}`"),
+        (Some(_), true) => format!("run `{RELEASE_RETENTION}`, {edit}"),
+        (Some(_), false) => edit,
+    };
     let fix = format!(
-        "Raise the retention of the topics whose old records you need, and let the consumers catch up. Then run `{RELEASE_RETENTION}`."
+        "Raise the retention of the topics whose old records you need, and let the consumers catch up. Then {release}."
     );
     (!names.is_empty())
         .then(|| Kind::RetentionHeld.found(cause, &fix).titled("Retention is on hold".to_owned()))
