@@ -73,10 +73,10 @@ pub(crate) fn verify(
         (repository.newer_than(&manifest)?, manifest.is_incomplete || manifest.format == 1);
     let mut tier = Tier::open(access, &manifest, &repository.runtime)?;
     source::verify_and_mark_corrupt(repository, &mut manifest, pace)?;
-    let missing = tier.missing(&manifest)?;
     let stored = repository.sizes(&manifest)?;
     let mut sizes = stored.clone();
     let damage = tier.verify(&manifest, &mut sizes, pace)?;
+    let missing = tier.missing(&manifest)?;
     let mut verdict = Verdict::of(&manifest, &sizes, &missing);
     verdict.lacks += &damage;
     // Format 1 has no series. Read-only credentials suffice for a verification.

@@ -75,7 +75,7 @@ impl Offloaded {
 /// For each of a backup's offloaded logs, the offsets that tiered storage lacks. Otherwise why that is unknown.
 pub(crate) type Missing = std::result::Result<Vec<Vec<Range<Offset>>>, String>;
 
-/// Downloads segments, and returns the errors of the corrupt ones by their ids.
+/// Downloads segments, and returns the errors of the corrupt and the vanished ones by their ids.
 pub(crate) fn find_corrupt(
     bucket: &Bucket,
     segments: Vec<&Segment>,
@@ -90,7 +90,9 @@ pub(crate) fn find_corrupt(
         let reading =
             bucket.verify(segment, stage.chunk_bytes() * RANGE_CHUNKS, |bytes| stage.advance(bytes));
         match runtime.block_on(reading) {
-            Err(BackupError::Remote(error)) if error.is_damage => Ok(Some((segment.id, error))),
+            Err(BackupError::Remote(error)) if error.is_damage || error.is_not_found => {
+                Ok(Some((segment.id, error)))
+            }
             other => other.map(|()| None),
         }
     })?;
@@ -143,25 +145,28 @@ impl<'a> Tier<'a> {
         Ok(Self { runtime, bucket, is_named: access.url.is_some(), listed: HashMap::new() })
     }
 
-    /// Downloads the segments that [`Self::missing`] has found for a backup, and updates the markers in `sizes`. Returns a
+    /// Downloads the segments on which a backup relies, and updates the markers in `sizes`. Returns a
     /// line for each corrupt segment.
     pub fn verify(
-        &self,
+        &mut self,
         manifest: &Manifest,
         sizes: &mut BTreeMap<String, u64>,
         pace: Pace<'_>,
     ) -> Result<String> {
-        let Ok(bucket) = &self.bucket else { return Ok(String::new()) };
+        let (Ok(_), Ok(bucket)) = (self.missing(manifest)?, &self.bucket) else { return Ok(String::new()) };
         let of_log = |log: &Offloaded| {
             let segments = self.listed.get(&log.key()).into_iter().flat_map(|found| log.segments(found));
             segments.filter(|one| one.start < log.offsets.end).collect()
         };
         let needed: Vec<Vec<Segment>> = manifest.offloaded.iter().map(of_log).collect();
         let errors = find_corrupt(bucket, needed.iter().flatten().collect(), self.runtime, pace)?;
+        // A running cluster may have deleted a segment since the listing.
+        let exists = |segment: &Segment| errors.get(&segment.id).is_none_or(|error| !error.is_not_found);
+        self.listed.values_mut().for_each(|found| found.retain(|one| exists(&one.segment)));
         let mut lines = String::new();
         for (log, segments) in manifest.offloaded.iter().zip(needed) {
             let (corrupt, intact): (Vec<_>, Vec<_>) =
-                segments.into_iter().partition(|one| errors.contains_key(&one.id));
+                segments.into_iter().filter(exists).partition(|one| errors.contains_key(&one.id));
             losses::replace(log, losses::find(log, &intact, &corrupt), sizes);
             for one in corrupt {
                 let lost =
@@ -200,5 +205,31 @@ impl<'a> Tier<'a> {
             Ok(_) => {}
         }
         Ok(missing)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "a test")]
+
+    use super::*;
+    use crate::tests::{FREELY, segment};
+
+    #[test]
+    fn a_segment_that_is_deleted_after_the_listing_is_missing() {
+        let (bucket, runtime) = (tempfile::tempdir().unwrap(), tokio::runtime::Runtime::new().unwrap());
+        let log = Offloaded {
+            topic: "t".into(),
+            topic_id: String::new(),
+            partition: 0,
+            offsets: 0..9,
+            epochs: vec![(0, 0)],
+        };
+        let (key, manifest) = (log.key(), Manifest { offloaded: vec![log], ..Manifest::default() });
+        let access = Access { url: bucket.path().to_str(), ..Access::default() };
+        let mut tier = Tier::open(access, &manifest, runtime.handle()).unwrap();
+        tier.listed.insert(key, vec![Found { segment: segment(0..9), has_batches: true, has_indexes: true }]);
+        assert_eq!(tier.verify(&manifest, &mut BTreeMap::new(), FREELY).unwrap(), "");
+        assert_eq!(show(&tier.missing(&manifest).unwrap().unwrap()[0]), "0 to 8");
     }
 }

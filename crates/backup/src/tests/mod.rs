@@ -41,7 +41,7 @@ use klamm_protocol::batch::{BatchBuilder, BatchView};
 use klamm_remote::segment::{Segment, State};
 use klamm_storage::{CHECKPOINTS_DIRECTORY, Durability, Ops, Store};
 
-const FREELY: Pace<'static> = Pace { throttle: None, is_interrupted: &|| false };
+pub(crate) const FREELY: Pace<'static> = Pace { throttle: None, is_interrupted: &|| false };
 const TOPIC: &str = "orders";
 
 /// Running node with a record in a blob file and one in the WAL.
