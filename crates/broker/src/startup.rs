@@ -28,7 +28,7 @@ use klamm_server::components::{self, Environment, tasks};
 use klamm_server::exporter::{Exporter, sampler};
 use klamm_server::faults::Faults;
 use klamm_server::net::sockets::{SocketOptions, Sockets};
-use klamm_server::node::cluster::{lifecycle, other_leader, own_address, retirement, vote};
+use klamm_server::node::cluster::{discovery, lifecycle, other_leader, own_address, retirement, vote};
 use klamm_server::node::readiness::Progress;
 use klamm_server::node::security::certificates::Certificates;
 use klamm_server::node::security::grants::{self, Grants};
@@ -101,8 +101,16 @@ impl Prepared {
         };
         let certificates =
             outbound::open_certificates(&settings.config, &settings.listeners, directory, clock)?;
+        // Stored voters outrank the configured ones, and a socket that is already bound would not answer.
+        let vacancy = if voters.is_empty() && first.is_none() {
+            Box::pin(discovery::check_voter_address(&settings.config, clock)).await
+        } else {
+            Ok(())
+        };
         let listeners =
             listeners::bind(settings.listeners.clone(), first, &settings.config, &certificates).await?;
+        // A port that is in use on this machine has the clearer error.
+        vacancy?;
         let admin = listeners::bind_admin(settings.admin.clone(), sockets).await?;
         Ok(Self { settings, is_new: owner.is_none(), voters, listeners, admin, certificates, console: None })
     }

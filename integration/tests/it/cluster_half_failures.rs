@@ -171,6 +171,16 @@ fn a_replaced_controller_retires_while_its_successor_is_the_active_one() {
     assert!(cluster.node(3).data().join("retired").exists() && is_in(&cluster, 4, "leader"));
 }
 
+#[test]
+fn a_copy_of_a_running_static_voter_does_not_start() {
+    let mut cluster =
+        Cluster::prepare(Layout::three(Kind::Klamm, Voters::Fixed).with_node_config(3, "node.id", "2"));
+    cluster.launch_all(2);
+    cluster.launch(3);
+    assert_eq!(exit_code(&mut cluster, 3), Some(1));
+    assert!(cluster.node(3).log_text().contains("where another node is running"));
+}
+
 fn is_in(cluster: &Cluster, id: i32, state: &str) -> bool {
     let series = format!(r#"raftmetrics_current_state{{current_state="{state}"}} 1"#);
     http::get(&format!("{}/metrics", cluster.node(id).admin_url()))

@@ -36,15 +36,18 @@ fn refused(code: ErrorCode, message: impl Into<String>) -> Outcome {
     Err((code, Some(message.into())))
 }
 
-/// Returns a voter that reports a loopback address, although the configuration has the voters on several hosts.
+/// Returns a voter whose reported address leads to another one, so that a connection to it proves nothing.
 fn unreachable_voter(configured: &Voters, reported: &Voters) -> Option<NodeId> {
-    let hosts: BTreeSet<_> =
-        configured.0.values().flat_map(|voter| &voter.endpoints).map(|at| &at.host).collect();
-    let is_local = |voters: &Voters, id| voters.endpoints(id).first().is_some_and(|at| is_loopback(&at.host));
-    reported
-        .ids()
-        .into_iter()
-        .find(|id| hosts.len() > 1 && is_local(reported, *id) && !is_local(configured, *id))
+    let all = || configured.0.values().flat_map(|voter| &voter.endpoints);
+    let has_several_hosts = all().map(|at| &at.host).collect::<BTreeSet<_>>().len() > 1;
+    reported.ids().into_iter().find(|id| {
+        let addresses = configured.endpoints(*id).first().zip(reported.endpoints(*id).first());
+        addresses.filter(|(old, new)| old != new).is_some_and(|(old, new)| {
+            let others = reported.0.values().filter(|voter| voter.key.id != *id);
+            others.flat_map(|voter| &voter.endpoints).chain(all()).any(|other| other == new)
+                || has_several_hosts && is_loopback(&new.host) && !is_loopback(&old.host)
+        })
+    })
 }
 
 impl QuorumCore {
@@ -339,15 +342,16 @@ impl QuorumCore {
         let configured = self.membership.voters();
         if let Some(id) = unreachable_voter(configured, &voters) {
             return invalid(format!(
-                "voter {id} advertises a loopback address, which the upgrade would store: correct its controller listener in \
-                 advertised.listeners, and restart it"
+                "voter {id} advertises a loopback address or another voter's, which the upgrade would store: correct its \
+                 controller listener in advertised.listeners, and restart it"
             ));
         }
         let silent: Vec<_> =
             configured.ids().into_iter().filter(|id| !voters.0.get(id).is_some_and(able)).collect();
         if !silent.is_empty() {
             return invalid(format!(
-                "some voters have not reported support for kraft.version {level}. If that lasts, restart the nodes {silent:?}"
+                "some voters have not reported support for kraft.version {level}. If that lasts, check the controller listener \
+                 in every voter's advertised.listeners, and restart the nodes {silent:?}"
             ));
         }
         if !validate_only {

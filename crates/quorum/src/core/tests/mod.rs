@@ -325,8 +325,8 @@ fn the_upgrade_of_kraft_version_writes_fixed_voters_to_the_log() {
 }
 
 #[test]
-fn an_upgrade_stores_neither_a_stopped_directory_nor_a_loopback_address() {
-    for expected in ["have not reported", "loopback"] {
+fn an_upgrade_stores_neither_a_stopped_directory_nor_a_wrong_address() {
+    for expected in ["have not reported", "loopback", "another voter"] {
         let addresses = |id: NodeId| (id, format!("h{id}"), u16::try_from(id).unwrap());
         let fixed = Voters::fixed("C", (1..=3).map(addresses));
         let mut world = World::with(&[1, 2, 3].map(|id| (id, InitialVoters::Fixed(fixed.clone()))));
@@ -342,6 +342,8 @@ fn an_upgrade_stores_neither_a_stopped_directory_nor_a_loopback_address() {
         let mut report = voter(id);
         if expected == "loopback" {
             report.endpoints[0].host = "localhost".to_owned();
+        } else if expected == "another voter" {
+            report.endpoints = voter(leader).endpoints;
         } else {
             report.key.directory_id = voter(9).key.directory_id;
         }

@@ -11,7 +11,7 @@ use klamm_client::transport::{Tcp, Transport as _};
 use klamm_client::{Address, PeerOptions};
 use klamm_protocol::messages::{UpdateRaftVoterRequest, UpdateRaftVoterResponse};
 use klamm_quorum::message::{Request, Response};
-use klamm_quorum::{ReplicaKey, VersionRange, Voter};
+use klamm_quorum::{ReplicaKey, VersionRange, Voter, Voters};
 use klamm_security::acl::Operation;
 
 /// Half of the default fetch timeout, as the voter does not fetch while it waits for the response.
@@ -38,12 +38,19 @@ async fn update(
     quorum::check_cluster_id(context, request.cluster_id.as_deref())?;
     let listeners = request.listeners.iter();
     let range = &request.k_raft_version_feature;
-    let voter = Voter {
+    let mut voter = Voter {
         key: ReplicaKey { id: request.voter_id, directory_id: request.voter_directory_id },
         endpoints: listeners.map(|one| quorum::endpoint(&one.name, &one.host, one.port)).collect(),
         kraft_versions: VersionRange { min: range.min_supported_version, max: range.max_supported_version },
     };
-    Box::pin(probe_new_address(context, &voter)).await?;
+    if let Err(code) = Box::pin(probe_new_address(context, &voter)).await {
+        if context.broker.metadata.quorum().stored_voters().is_some() {
+            // The voter repeats its request.
+            return Err(code);
+        }
+        // A static quorum works without that address, but must not be upgraded to one that stores it.
+        voter.kraft_versions.max = 0;
+    }
     let asked = Request::UpdateVoter(request.current_leader_epoch, voter);
     let Response::UpdateVoter(header) = quorum::ask(context, asked).await?.response else {
         return Err(ErrorCode::UnknownServerError);
@@ -57,10 +64,16 @@ async fn update(
     Ok(UpdateRaftVoterResponse::default().with_error_code(quorum::code(&header)).with_current_leader(leader))
 }
 
-/// Refuses to replace a voter's address by one that accepts no connection. The voter repeats its request.
+/// Refuses to replace a voter's address by one that accepts no connection.
 async fn probe_new_address(context: &Context, voter: &Voter) -> Result<(), ErrorCode> {
     let metadata = &context.broker.metadata;
-    let stored = metadata.quorum().stored_voters().unwrap_or_default();
+    let stored = metadata.quorum().stored_voters().unwrap_or_else(|| {
+        let configured = metadata.broker_config().quorum_voters();
+        Voters::fixed(
+            metadata.quorum().listener(),
+            configured.into_iter().map(|one| (one.id, one.host, one.port)),
+        )
+    });
     let applies = metadata.leader() == Some(metadata.node_id()) && stored.contains(voter.key);
     let new = voter.endpoints.first().filter(|new| applies && !stored.endpoints(voter.key.id).contains(new));
     let Some(new) = new else { return Ok(()) };

@@ -14,7 +14,7 @@ use crate::node::StartError;
 use crate::node::security::outbound;
 use klamm_base::clock::{Clock, MonotonicClock as _};
 use klamm_base::error::ErrorCode;
-use klamm_base::types::NodeId;
+use klamm_base::types::{LeaderEpoch, NodeId};
 use klamm_client::admin::members::{FETCHES_WITHIN_MS, Members};
 use klamm_client::admin::nodes::quorum_request;
 use klamm_client::security::PeerSecurity;
@@ -54,7 +54,8 @@ pub struct Cluster {
     pub controllers: Vec<(NodeId, (String, u16))>,
     node_ids: BTreeSet<i32>,
     leader: NodeId,
-    /// `None` from a standby controller.
+    /// `None` from a standby controller, as are the members.
+    epoch: Option<LeaderEpoch>,
     members: Option<Members>,
     /// `None` if this node has an id.
     ticket: Option<Ticket>,
@@ -107,9 +108,9 @@ impl Cluster {
         self.members.as_ref().is_some_and(|members| members.is_static_voter(id))
     }
 
-    /// True if this node has itself described the quorum as its leader.
-    pub(super) fn is_led_by(&self, id: NodeId) -> bool {
-        self.leader == id && self.members.is_some()
+    /// Returns the epoch if that node has itself described the quorum as its leader.
+    pub(super) fn epoch_led_by(&self, id: NodeId) -> Option<LeaderEpoch> {
+        self.epoch.filter(|_| self.leader == id)
     }
 
     /// Returns a free node id, if a ticket was asked for.
@@ -170,10 +171,7 @@ pub async fn check_node_secret(
     };
     let mut refusal = None;
     for (host, port) in servers {
-        let options =
-            PeerOptions { connect_timeout_ms: CHECK_TIMEOUT_MS, ..PeerOptions::new("join", clock.clone()) };
-        let peer = Peer::new(Address { host: host.into(), port }, options.with_security(&security));
-        let answer = peer.call(ApiVersionsRequest::default(), 0..=0, CHECK_TIMEOUT_MS).await;
+        let answer = probe(Address { host: host.into(), port }, &security, clock).await;
         let Err(error @ ClientError::Unreachable { is_denied: true, .. }) = answer else { return Ok(()) };
         let text = format!("{error}. {SAME_SECURITY}");
         if !text.contains("Authentication failed") {
@@ -183,6 +181,30 @@ pub async fn check_node_secret(
         refusal = Some(text);
     }
     refusal.map_or(Ok(()), |text| Err(StartError::Join(text)))
+}
+
+async fn probe(address: Address, security: &Arc<PeerSecurity>, clock: &Clock) -> Result<(), ClientError> {
+    let options =
+        PeerOptions { connect_timeout_ms: CHECK_TIMEOUT_MS, ..PeerOptions::new("join", clock.clone()) };
+    let peer = Peer::new(address, options.with_security(security));
+    peer.call(ApiVersionsRequest::default(), 0..=0, CHECK_TIMEOUT_MS).await.map(drop)
+}
+
+/// Fails if a node answers at the address of this static voter, which must not listen yet. Such a voter has no other
+/// identity, and two with one id could commit different logs.
+pub async fn check_voter_address(config: &BrokerConfig, clock: &Clock) -> Result<(), StartError> {
+    let (voters, id) = (config.quorum_voters(), config.node_id);
+    let Some(own) = voters.iter().find(|voter| voter.id == id && voters.len() > 1) else { return Ok(()) };
+    let Some(security) = securities(config).ok().and_then(|all| all.into_iter().next()) else {
+        return Ok(());
+    };
+    let address = Address { host: own.host.as_str().into(), port: own.port };
+    if probe(address.clone(), &security, clock).await.is_err() {
+        return Ok(());
+    }
+    Err(StartError::Join(format!(
+        "controller.quorum.voters has node.id {id} at {address}, where another node is running: choose another id, or stop that node"
+    )))
 }
 
 /// Asks each server once. Returns the first that answers, with its cluster id.
@@ -403,7 +425,7 @@ async fn ask(peer: &Peer) -> Result<Cluster, Problem> {
             .iter()
             .filter_map(|node| Some((node.broker_id.0, (node.host.to_string(), node.port.try_into().ok()?))));
         let (controllers, leader) = (controllers.collect(), cluster.controller_id.0);
-        return Ok(Cluster { id, controllers, node_ids, leader, members: None, ticket: None });
+        return Ok(Cluster { id, controllers, node_ids, leader, epoch: None, members: None, ticket: None });
     }
     let described = described.ok_or_else(|| format!("{} knows no active controller", peer.address()))?;
     let replicas = described.current_voters.iter().chain(&described.observers);
@@ -415,7 +437,15 @@ async fn ask(peer: &Peer) -> Result<Cluster, Problem> {
         return Err(format!("{} reported no controllers", peer.address()).into());
     }
     let members = Some(Members::of(described, FETCHES_WITHIN_MS.into()));
-    Ok(Cluster { id, controllers, node_ids, leader: described.leader_id.0, members, ticket: None })
+    Ok(Cluster {
+        id,
+        controllers,
+        node_ids,
+        leader: described.leader_id.0,
+        epoch: Some(described.leader_epoch),
+        members,
+        ticket: None,
+    })
 }
 
 /// Allocates a producer id as the ticket: no two nodes get the same one.
@@ -443,6 +473,7 @@ mod tests {
             controllers: Vec::new(),
             node_ids: node_ids.iter().copied().collect(),
             leader: 1,
+            epoch: None,
             members: None,
             ticket: Some(ticket),
         };

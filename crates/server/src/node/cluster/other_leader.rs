@@ -1,39 +1,24 @@
 //! Detects that another process is the active controller under this node's id. This node then fetches no metadata, from
 //! which it would otherwise learn that it was replaced.
 
+use std::sync::Arc;
+
 use super::{discovery, retirement, vote};
 use crate::node::{BrokerHandles, StartError};
 use klamm_base::clock::MonotonicClock as _;
+use klamm_base::types::LeaderEpoch;
 use klamm_client::Address;
-use klamm_quorum::{Leadership, RoleName, other_voters};
+use klamm_quorum::{Leadership, ReplicaKey, RoleName, other_voters};
 
 const POLL_MS: i64 = 1_000;
 
-/// Returns once that process has kept the id for the timeout of a registration. Retires the directory if it was replaced.
+/// For a starting node: returns once that process has kept the id for the timeout of a registration. Retires the directory
+/// if it was replaced.
 pub async fn displaced(handles: &BrokerHandles) -> StartError {
-    let (config, clock) = (handles.metadata.broker_config(), &handles.clock);
-    let is_elsewhere = |now: &Leadership| {
-        now.leader == Some(handles.node_id) && !matches!(now.role, RoleName::Leader | RoleName::Resigned)
-    };
-    let (mut leadership, mut deadline_ms) = (handles.metadata.quorum().leadership(), None);
-    let address = loop {
-        // The quorum outlives this task, and a closed channel would only make it poll.
-        let _ = leadership.wait_for(is_elsewhere).await;
-        let epoch = leadership.borrow().epoch;
-        clock.sleep_for(POLL_MS).await;
-        // A node that has lost its disk may have led that epoch itself, so only an answer is proof.
-        let Some(address) = find(handles).await else { continue };
-        if leadership.borrow().epoch != epoch {
-            continue;
-        }
-        let deadline_ms = *deadline_ms.get_or_insert_with(|| {
-            klamm_base::warn!(%address, "the active controller has this node.id: waiting for it to stop");
-            clock.monotonic_ms() + i64::from(config.initial_broker_registration_timeout_ms)
-        });
-        if clock.monotonic_ms() >= deadline_ms {
-            break address;
-        }
-    };
+    let (config, address) = (handles.metadata.broker_config(), answering(handles).await);
+    klamm_base::warn!(%address, "the active controller has this node.id: waiting for it to stop");
+    handles.clock.sleep_for(config.initial_broker_registration_timeout_ms.into()).await;
+    let address = answering(handles).await;
     let roles = config.roles();
     if roles.controller && (!roles.broker || retirement::has_records(handles)) {
         retirement::retire_for(handles, &[], Some(address.to_string())).await.into()
@@ -42,8 +27,38 @@ pub async fn displaced(handles: &BrokerHandles) -> StartError {
     }
 }
 
-/// Returns the address at which this cluster's active controller answers, if it has this node's id.
-async fn find(handles: &BrokerHandles) -> Option<Address> {
+/// For a running node: retires its directory once another one leads with the vote that this one had.
+pub(super) async fn retire_when_replaced(handles: Arc<BrokerHandles>) {
+    let key = ReplicaKey { id: handles.node_id, directory_id: handles.metadata.directory_id() };
+    loop {
+        let address = answering(&handles).await;
+        if handles.metadata.quorum().stored_voters().is_some_and(|voters| voters.contains(key)) {
+            retirement::retire_for(&handles, &[], Some(address.to_string())).await;
+            return;
+        }
+    }
+}
+
+/// Waits for an answer of that process. The leader's id alone is no proof: this node may have led before it lost its disk.
+async fn answering(handles: &BrokerHandles) -> Address {
+    let is_elsewhere = |now: &Leadership| {
+        now.leader == Some(handles.node_id) && !matches!(now.role, RoleName::Leader | RoleName::Resigned)
+    };
+    let mut leadership = handles.metadata.quorum().leadership();
+    loop {
+        let epoch = leadership.wait_for(is_elsewhere).await.ok().map(|now| now.epoch);
+        handles.clock.sleep_for(POLL_MS).await;
+        // In a later epoch, the answer could be this node's own.
+        if let Some((address, led)) = find(handles).await
+            && epoch == Some(led)
+        {
+            return address;
+        }
+    }
+}
+
+/// Returns the address and the epoch of this cluster's active controller, if it has this node's id.
+async fn find(handles: &BrokerHandles) -> Option<(Address, LeaderEpoch)> {
     let (config, id) = (handles.metadata.broker_config(), handles.node_id);
     let stored = handles.metadata.quorum().stored_voters();
     let stored = stored.iter().flat_map(|voters| other_voters::of(voters, id, "")).map(|voter| voter.address);
@@ -52,5 +67,5 @@ async fn find(handles: &BrokerHandles) -> Option<Address> {
     let (_, cluster) = discovery::ask_once(&servers, &config, &handles.clock).await?;
     let (_, address) = cluster.controllers.into_iter().find(|(controller, _)| *controller == id)?;
     let (address, cluster) = discovery::ask_once(&[address], &config, &handles.clock).await?;
-    (cluster.id == *handles.cluster_id && cluster.is_led_by(id)).then_some(address)
+    cluster.epoch_led_by(id).filter(|_| cluster.id == *handles.cluster_id).map(|epoch| (address, epoch))
 }

@@ -62,11 +62,9 @@ pub async fn claim(handles: &Arc<BrokerHandles>, tasks: &TaskTracker) -> Result<
         tasks.spawn(stopping.clone().run_until_cancelled_owned(retire_when_replaced(Arc::clone(handles))));
     }
     tasks.spawn(stopping.clone().run_until_cancelled_owned(voter_watch::run(Arc::clone(handles))));
-    let watched = Arc::clone(handles);
-    tasks.spawn(stopping.clone().run_until_cancelled_owned(async move {
-        let error = other_leader::displaced(&watched).await;
-        klamm_base::error!(%error, "another process has this node.id");
-    }));
+    tasks.spawn(
+        stopping.clone().run_until_cancelled_owned(other_leader::retire_when_replaced(Arc::clone(handles))),
+    );
     Ok(Claim(()))
 }
 
