@@ -116,7 +116,7 @@ pub(super) fn unrounded(value: ValueRef<'_>) -> Option<Value> {
 }
 
 /// The number that a value is equal to. A code such as `007` is equal to none.
-pub(super) fn plain(value: ValueRef<'_>) -> Option<Value> {
+fn plain(value: ValueRef<'_>) -> Option<Value> {
     let is_code = value.as_str().is_ok_and(|text| !is_numeral(text) && !matches!(text, "true" | "false"));
     (!is_code).then(|| unrounded(value))?
 }

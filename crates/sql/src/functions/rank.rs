@@ -10,8 +10,8 @@ use rusqlite::functions::Context;
 use rusqlite::types::{FromSql as _, Value, ValueRef};
 
 use super::mixed::skip;
-use super::number::{parse_number, plain, unrounded};
-use super::{Scalar, text, time};
+use super::number::{parse_number, unrounded};
+use super::{Scalar, time};
 use klamm_schema::value::decimal;
 
 /// Begins the string of a number. It is white space, which [`parse_number`] ignores.
@@ -19,23 +19,35 @@ const MARK: &str = "\u{b}\u{c}";
 
 pub const SCALARS: &[(&str, i32, Scalar)] = &[
     ("klamm_ranked", 1, |call| unrounded(call.get_raw(0)).map_or_else(|| call.get(0), Ok)),
-    ("klamm_only_number", 1, |call| match call.get_raw(0) {
-        ValueRef::Integer(_) | ValueRef::Real(_) => call.get(0),
-        value if parse_number(&text(value)).is_some() => call.get(0),
-        value => Ok(skip(&text(value), "a number")),
+    ("klamm_only_number", 1, |call| {
+        let other = call.get_raw(0).as_str().ok().filter(|text| parse_number(text).is_none());
+        other.map_or_else(|| call.get(0), |text| Ok(skip(text, "a number")))
     }),
     ("klamm_marked", 1, |call| match call.get_raw(0) {
         ValueRef::Integer(number) => Ok(format!("{MARK}{number}").into()),
         ValueRef::Real(number) => Ok(format!("{MARK}{number:?}").into()),
         ValueRef::Null | ValueRef::Text(_) | ValueRef::Blob(_) => call.get(0),
     }),
-    ("klamm_unmarked", 1, unmarked),
+    ("klamm_unmarked", 1, |call| {
+        converted(call, |text| text.strip_prefix(MARK).map_or_else(|| lossless(text), parse_number))
+    }),
+    // Zero is the usual default, and a price may spell it `0.00`.
+    ("klamm_lossless", 1, |call| {
+        let zero = |text| parse_number(text).filter(|number| *number == Value::Real(0.0));
+        converted(call, |text| lossless(text).or_else(|| zero(text)))
+    }),
 ];
 
-fn unmarked(call: &Context<'_>) -> Result<Value> {
-    let value = call.get_raw(0);
-    let marked = value.as_str().ok().and_then(|text| text.strip_prefix(MARK));
-    marked.map_or_else(|| plain(value), parse_number).map_or_else(|| call.get(0), Ok)
+fn converted<'c>(call: &'c Context<'_>, convert: impl Fn(&'c str) -> Option<Value>) -> Result<Value> {
+    call.get_raw(0).as_str().ok().and_then(convert).map_or_else(|| call.get(0), Ok)
+}
+
+/// The number that is printed as exactly this text. `"3.10"` and `"007"` have none.
+fn lossless(text: &str) -> Option<Value> {
+    let whole = text.parse().ok().filter(|whole: &i64| whole.to_string() == text).map(Value::Integer);
+    whole.or_else(|| {
+        text.parse().ok().filter(|real: &f64| text.contains('.') && real.to_string() == text).map(Value::Real)
+    })
 }
 
 /// Orders strings of numbers by their values, before other strings.

@@ -406,7 +406,7 @@ fn numbers<'a>(one: &Term<'a>, other: &Term<'a>, is_order: bool) -> Result<Opera
     if one.traits.has_numerals
         && (other.traits.has_numerals || matches!(other.kind, Type::Text | Type::Numeral))
     {
-        return plain(one.map("CAST(", " AS TEXT)"), other.map("CAST(", " AS TEXT)"));
+        return plain(one.identity(), other.map("klamm_lossless(", ")"));
     }
     let [one, other] = [one, other].map(|term| match (is_sure(term), is_exact) {
         (true, true) => term.decimal(),

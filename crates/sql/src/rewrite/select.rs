@@ -181,9 +181,7 @@ impl<'a> Rewriter<'a> {
         for SortedColumn { expr, order, nulls } in columns.unwrap_or_default() {
             let term = term(self, expr)?;
             self.note_sorted(&term);
-            let words_last =
-                term.words_last(*order == Some(SortOrder::Desc), *nulls == Some(NullsOrder::First));
-            for key in words_last.into_iter().chain([term.ordered().sql]) {
+            for key in term.sort_keys(*order == Some(SortOrder::Desc), *nulls == Some(NullsOrder::First)) {
                 keys.push(format!("{key}{}{}", optional(order.as_ref()), optional(nulls.as_ref())));
             }
         }

@@ -347,9 +347,8 @@ impl Term<'_> {
             Type::Text | Type::Numeral if self.may_inherit_collation() => {
                 self.with_collation(self.traits.collation.unwrap_or("binary"))
             }
-            Type::Integer | Type::Real | Type::Any if self.traits.is_mixed && !self.traits.has_numerals => {
-                self.map("klamm_plain(", ")")
-            }
+            _ if self.traits.has_numerals => self.map("klamm_lossless(", ")"),
+            Type::Integer | Type::Real | Type::Any if self.traits.is_mixed => self.map("klamm_plain(", ")"),
             _ => self.clone(),
         }
     }
@@ -385,8 +384,18 @@ impl Term<'_> {
         }
     }
 
-    /// For a mixed field, a sort key before [`Self::ordered`] that puts words last. Blanks among strings sort like NULL.
-    pub fn words_last(&self, is_descending: bool, are_nulls_first: bool) -> Option<String> {
+    pub fn sort_keys(&self, is_descending: bool, are_nulls_first: bool) -> impl Iterator<Item = String> {
+        // Strings can have more digits than a double.
+        let has_digits =
+            self.is_mixed_number() && self.document.kinds() & (FRACTION_TEXT | TEXT) == FRACTION_TEXT;
+        let exact = has_digits.then(|| format!("klamm_try_decimal({})", self.sql));
+        [self.words_last(is_descending, are_nulls_first), Some(self.ordered().sql), exact]
+            .into_iter()
+            .flatten()
+    }
+
+    /// For a mixed field, a sort key that puts words last. Blanks among strings sort like NULL.
+    fn words_last(&self, is_descending: bool, are_nulls_first: bool) -> Option<String> {
         let Self { sql: own, kind, .. } = self.unmixed()?.ordered();
         let value = self.scalar().sql;
         let word = if kind.is_number() { value } else { format!("klamm_unless_blank({value})") };

@@ -144,7 +144,7 @@ fn others(terms: &mut Terms<'_, '_>, mut traits: Traits, are_compared: bool) -> 
         let are_numbers = term.document.has_only_numbers() || term.quoted().is_some_and(is_numeral);
         if has_number && are_numbers || has_numeral && are_integers {
             term.kind = Type::Numeral;
-            traits.is_mixed |= !are_integers;
+            traits.is_mixed |= !are_integers && term.literal.is_none();
         }
     }
     if terms.iter().all(|term| term.kind.is_number() || term.kind == Type::Numeral) {

@@ -215,3 +215,15 @@ async fn ordering_and_defaults_keep_the_spelling_of_codes() {
     )
     .await;
 }
+
+#[tokio::test]
+async fn a_numeric_default_equals_its_string_and_rounds_nothing() {
+    check(
+        r#""5" "0" null => count(distinct coalesce(x, 0)) => 2
+        "5.10" "0.00" null => count(distinct coalesce(x, 0)), sum(coalesce(x, 0) = coalesce(x, 0.0)), max(coalesce(x, 0)) => 2|3|5.10
+        "1.234567890123456788" "1.234567890123456789" => max(coalesce(x, 0)), group_concat(offset order by coalesce(x, 0) desc) => 1.234567890123456789|1,0
+        "1.5" 2 "4.5" => count(*) over (order by x range 1 preceding) => 1 2 1
+        "0.10" => coalesce(cast(x as decimal(9, 2)), '0.00') * 3 = 0.30 => 1"#,
+    )
+    .await;
+}
