@@ -188,7 +188,8 @@ fn note(choice: Choice, backup: &TierState, bucket: &Tiered) -> Option<String> {
             choice == Choice::Damaged,
             &format!(
                 "its newer segments, with the offsets {} to {}, are NOT ADDED, as objects before them are missing or corrupt. \
-                 To get them, put intact objects back and restore again, or restore a newer backup or the bucket alone",
+                 To get them, do not start this node. Put intact objects back and restore again, or \
+                 restore a newer backup or the bucket alone",
                 backup.offsets.log_end,
                 bucket.start.log_end - 1
             ),

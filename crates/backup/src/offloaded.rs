@@ -136,6 +136,10 @@ impl<'a> Tier<'a> {
                 return failed("the backup does not record where it is".to_owned());
             };
             let location = Location::parse(url).map_err(|error| BackupError::Failed(error.0))?;
+            let entries = location.directory().and_then(|path| path.read_dir().ok());
+            if access.url.is_none() && entries.is_some_and(|mut entries| entries.next().is_none()) {
+                return failed(format!("{url} is empty, and may not be mounted here"));
+            }
             open_bucket(&location.with_instance_credentials(access.instance_credentials))
         };
         let bucket = if access.url.is_some() { Ok(open()?) } else { open() };
@@ -231,5 +235,10 @@ mod tests {
         tier.listed.insert(key, vec![Found { segment: segment(0..9), has_batches: true, has_indexes: true }]);
         assert_eq!(tier.verify(&manifest, &mut BTreeMap::new(), FREELY).unwrap(), "");
         assert_eq!(show(&tier.missing(&manifest).unwrap().unwrap()[0]), "0 to 8");
+
+        // Unless the user names it, an empty directory is not taken for the bucket.
+        let manifest = Manifest { remote: access.url.map(str::to_owned), ..manifest };
+        let mut tier = Tier::open(Access::default(), &manifest, runtime.handle()).unwrap();
+        assert!(tier.missing(&manifest).unwrap().unwrap_err().contains("mounted"));
     }
 }

@@ -261,7 +261,8 @@ impl<'a> Run<'a> {
     }
 
     /// Deletes all but the newest `keep` backups and the newest complete one, and then all files without a backup. Damaged
-    /// backups displace only each other, as do those with a loss in tiered storage, and those of a rival stay.
+    /// backups displace only each other, and those of a rival stay. One that lacks tiered segments counts like any other,
+    /// as retention deletes those of every backup in the end.
     /// Returns the number of deleted backups.
     pub fn prune(
         &self,
@@ -273,7 +274,7 @@ impl<'a> Run<'a> {
         let files = repository.runtime.block_on(repository.bucket()?.list_written(FILES))?;
         let sizes = repository.list(FILES)?;
         let (mut used, mut expired) = (HashSet::<String>::new(), Vec::new());
-        let (mut intact, mut damaged, mut with_loss) = (0, 0, 0);
+        let (mut intact, mut damaged) = (0, 0);
         // Of the whole series (`None`) and of each spared cluster, the newest complete backup stays. So does the newest with
         // complete files, as a loss in tiered storage leaves its other records intact.
         let spared = writer.spared(manifest::second_of(&self.id).unwrap_or(0) * 1_000);
@@ -292,10 +293,7 @@ impl<'a> Run<'a> {
             if let Some(keep) = keep.filter(|_| !is_rivals) {
                 let (state, of_files) =
                     (State::of(&manifest, &sizes, &missing(&manifest)?), State::of_files(&manifest, &sizes));
-                is_kept = if state != of_files {
-                    with_loss += 1;
-                    intact + with_loss <= keep
-                } else if state == State::Damaged {
+                is_kept = if of_files == State::Damaged {
                     damaged += 1;
                     intact < keep && damaged <= keep
                 } else {

@@ -230,3 +230,15 @@ fn only_another_spelling_counts_as_the_recorded_bucket() {
     assert!(!is_recorded("..", here.to_str()) && !is_recorded("s3://tier", Some("s3://tier/a")));
     assert!(!is_recorded("s3://tier", None));
 }
+
+#[test]
+fn a_backup_whose_segments_have_expired_still_displaces_older_ones() {
+    let running = Running::new();
+    (0..3).for_each(|_| drop(running.backup(FREELY).unwrap()));
+    let repository = running.repository();
+    let (ids, writer) = (repository.ids().unwrap(), repository.choose(None).unwrap().writer);
+    let missing =
+        |one: &Manifest| Ok(Ok(vec![Vec::from_iter((one.id().unwrap() == ids[1]).then_some(0..1))]));
+    Run::begin(&repository, 0, [1].into()).unwrap().prune(Some(2), &writer, missing).unwrap();
+    assert_eq!(repository.ids().unwrap(), ids[1..]);
+}
