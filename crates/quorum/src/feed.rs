@@ -59,7 +59,9 @@ pub async fn run(shared: Arc<Shared>, disk: Disk, log_start: Offset, events: mps
         }
         if let Some((epoch, start)) = progress.leading
             && feed.announced.is_none()
-            && feed.delivered >= start
+            && may_append(feed.delivered, start, || {
+                shared.with_core(|core| core.is_only_voter()) == Some(true)
+            })
         {
             feed.announced = Some(epoch);
             let next_offset = shared.with_core(|core| core.log().end).unwrap_or(feed.delivered);
@@ -72,6 +74,12 @@ pub async fn run(shared: Arc<Shared>, disk: Disk, log_start: Offset, events: mps
             return;
         }
     }
+}
+
+/// As in Kafka, a leader appends once the first record of its epoch is committed. An empty voter relies on that to tell a new
+/// cluster from an established one. The only voter saves that fsync at its first start.
+fn may_append(delivered: Offset, epoch_start: Offset, is_only_voter: impl FnOnce() -> bool) -> bool {
+    delivered > epoch_start || delivered == epoch_start && is_only_voter()
 }
 
 struct Feed {

@@ -1,6 +1,7 @@
 //! Nodes that still run and answer, although their disk hangs or another process has replaced them.
 
 use std::fs;
+use std::net::TcpListener;
 use std::time::Duration;
 
 use integration::cluster::client::name;
@@ -179,6 +180,30 @@ fn a_copy_of_a_running_static_voter_does_not_start() {
     cluster.launch(3);
     assert_eq!(exit_code(&mut cluster, 3), Some(1));
     assert!(cluster.node(3).log_text().contains("where another node is running"));
+}
+
+#[test]
+fn a_static_cluster_forms_although_its_first_leader_is_unreachable() {
+    let mut cluster = Cluster::prepare(Layout::three(Kind::Klamm, Voters::Fixed));
+    let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let (right, wrong) = (cluster.node(3).address(), silent.local_addr().expect("its address"));
+    cluster.reconfigure(&[1, 2, 3], |layout| {
+        layout
+            .with("controller.quorum.election.timeout.ms", "3000")
+            .with_node_config(3, "controller.quorum.election.timeout.ms", "500")
+            .with_node_config(3, "advertised.listeners", &format!("PLAINTEXT://{right},CONTROLLER://{wrong}"))
+    });
+    cluster.launch(3);
+    (1..=2).for_each(|id| cluster.launch(id));
+    cluster.until("its second candidacy", |cluster| {
+        let is_led = is_in(cluster, 1, "leader") || is_in(cluster, 2, "leader");
+        let log = cluster.node(3).log_text() + &cluster.node(1).log_text();
+        (is_led || log.contains("epoch=3") || log.contains("the disk is new")).then_some(())
+    });
+    cluster.kill9(3);
+    cluster.until("a cluster of the others", |cluster| {
+        cluster.routes_to([1]).brokers().filter(|ids| ids.contains(&2))
+    });
 }
 
 fn is_in(cluster: &Cluster, id: i32, state: &str) -> bool {
