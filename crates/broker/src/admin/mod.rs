@@ -121,7 +121,10 @@ async fn ready(State(admin): State<Arc<Admin>>, RawQuery(query): RawQuery) -> Re
     const IN_SYNC: &str = "include=in-sync";
     let (broker, pairs) =
         (&admin.broker, query.iter().flat_map(|query| query.split('&')).collect::<Vec<_>>());
-    if pairs.iter().any(|pair| (pair.starts_with("include") || pair.contains("sync")) && *pair != IN_SYNC) {
+    if pairs
+        .iter()
+        .any(|pair| (pair.starts_with("include") || pair.to_lowercase().contains("sync")) && *pair != IN_SYNC)
+    {
         return (StatusCode::BAD_REQUEST, format!("unknown check: expected {IN_SYNC}\n")).into_response();
     }
     let may_be_full = pairs.contains(&"exclude=disk-space");
