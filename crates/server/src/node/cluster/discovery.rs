@@ -190,18 +190,24 @@ async fn probe(address: Address, security: &Arc<PeerSecurity>, clock: &Clock) ->
     peer.call(ApiVersionsRequest::default(), 0..=0, CHECK_TIMEOUT_MS).await.map(drop)
 }
 
+/// Asks the address that `controller.quorum.voters` has for one of several voters.
+pub(super) async fn probe_static_voter(
+    id: NodeId,
+    config: &BrokerConfig,
+    clock: &Clock,
+) -> Option<(Address, Result<(), ClientError>)> {
+    let voters = config.quorum_voters();
+    let voter = voters.iter().find(|voter| voter.id == id && voters.len() > 1)?;
+    let security = securities(config).ok()?.into_iter().next()?;
+    let address = Address { host: voter.host.as_str().into(), port: voter.port };
+    Some((address.clone(), probe(address, &security, clock).await))
+}
+
 /// Fails if a node answers at the address of this static voter, which must not listen yet. Such a voter has no other
 /// identity, and two with one id could commit different logs.
 pub async fn check_voter_address(config: &BrokerConfig, clock: &Clock) -> Result<(), StartError> {
-    let (voters, id) = (config.quorum_voters(), config.node_id);
-    let Some(own) = voters.iter().find(|voter| voter.id == id && voters.len() > 1) else { return Ok(()) };
-    let Some(security) = securities(config).ok().and_then(|all| all.into_iter().next()) else {
-        return Ok(());
-    };
-    let address = Address { host: own.host.as_str().into(), port: own.port };
-    if probe(address.clone(), &security, clock).await.is_err() {
-        return Ok(());
-    }
+    let id = config.node_id;
+    let Some((address, Ok(()))) = probe_static_voter(id, config, clock).await else { return Ok(()) };
     Err(StartError::Join(format!(
         "controller.quorum.voters has node.id {id} at {address}, where another node is running: choose another id, or stop that node"
     )))

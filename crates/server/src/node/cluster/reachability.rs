@@ -6,11 +6,13 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 
+use super::discovery;
 use crate::node::BrokerHandles;
 use klamm_activity::Query;
 use klamm_activity::problems::{Finding, Kind, Names};
 use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::NodeId;
+use klamm_client::ClientError;
 use klamm_client::admin::nodes::{activity_request, reported};
 use klamm_metadata::Image;
 
@@ -61,6 +63,13 @@ async fn fault(handles: &BrokerHandles, image: &Image, id: NodeId) -> Option<Str
         && image.brokers.get(&id)?.endpoint(&own.listener).is_none()
     {
         return Some(format!("{id} (it needs a listener named {} for replication)", own.listener));
+    }
+    // Such a voter fetches from anywhere, but is asked for its vote only at that address.
+    if handles.metadata.quorum().stored_voters().is_none()
+        && let Some((address, Err(error @ ClientError::Unreachable { is_denied: false, .. }))) =
+            discovery::probe_static_voter(id, &handles.metadata.broker_config(), &handles.clock).await
+    {
+        return Some(format!("{id} at {address} (its address in controller.quorum.voters: {error})"));
     }
     let peer = handles.offset_peers.to(image, id)?;
     let why = match peer.call(activity_request(&Query::default()), 0..=2, TIMEOUT_MS).await {
