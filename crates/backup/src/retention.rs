@@ -13,13 +13,16 @@ use crate::error::{Result, at};
 use crate::founding::set_for_cluster;
 use crate::layout::{self, AGES};
 use crate::repair::{Logs, Repairs};
+use klamm_base::error::ApiError;
 use klamm_base::process::private;
 use klamm_base::types::TimestampMs;
-use klamm_config::dynamic::{RELEASE_RETENTION, RETENTION_HOLD, is_restored};
+use klamm_config::dynamic::{ConfigOp, RELEASE_RETENTION, RETENTION_HOLD, is_restored};
 use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_log::{LogManager, TierState};
+use klamm_metadata::command::ConfigChange;
+use klamm_metadata::controller::configs;
 use klamm_metadata::image::may_be_tiered;
-use klamm_metadata::{ConfigResource, Image};
+use klamm_metadata::{ConfigResource, Image, Metadata};
 
 /// A longer list does not fit into a metadata record, and becomes `*`.
 const LIST_BYTES_MAX: usize = 32_000;
@@ -108,6 +111,24 @@ impl Hold {
     pub fn pending(data: &Path, image: &Image) -> Option<Self> {
         let hold: Self = serde_json::from_slice(&std::fs::read(data.join(AGES)).ok()?).ok()?;
         (hold.list.as_ref() == stored_list(image)).then_some(hold)
+    }
+
+    /// Stores the [needed](Self::needed) list, unless an administrator has changed the hold meanwhile.
+    ///
+    /// # Errors
+    /// This node is not the active controller.
+    pub async fn replace(
+        self,
+        metadata: &Metadata,
+        needed: Option<String>,
+    ) -> std::result::Result<(), ApiError> {
+        let changes = vec![(RETENTION_HOLD.to_owned(), needed.map_or(ConfigOp::Delete, ConfigOp::Set))];
+        let change = ConfigChange { resource: ConfigResource::cluster(), changes };
+        let results = metadata.ask(move |context| {
+            let change = (self.list.as_ref() == stored_list(context.image)).then_some(change);
+            configs::alter_incrementally(context, change.as_slice(), false)
+        });
+        results.await?.into_iter().collect()
     }
 
     /// Leaves the rest of the hold to the administrator.

@@ -9,31 +9,24 @@ use futures_util::future::BoxFuture;
 use klamm_backup::{Checkpoints, Hold, wire};
 use klamm_base::clock::Clock;
 use klamm_base::error::ApiError;
-use klamm_config::dynamic::{ConfigOp, RELEASE_RETENTION, RETENTION_HOLD};
+use klamm_config::dynamic::RELEASE_RETENTION;
 use klamm_log::LogManager;
 use klamm_metadata::{Image, Metadata};
 use klamm_server::node::BrokerHandles;
 use klamm_server::node::backup::BackupService;
-use klamm_server::node::security::grants::requests::alter_state;
-
-/// Time for changing the hold, which may have to outlast an election.
-const TIMEOUT_MS: i64 = 15_000;
 
 /// Releases the restored topics that need no hold, and warns if any remain.
 pub(super) async fn review_hold(handles: &BrokerHandles, data: &Path) {
     let (image, config) = (handles.metadata.image(), handles.metadata.broker_config());
-    let mut is_held = config.held_topics().next().is_some();
     if let Some(hold) = Hold::pending(data, &image) {
         let needed = hold.needed(&image, &handles.logs, &config, handles.clock.now_ms());
-        is_held = needed.is_some();
-        let change = (RETENTION_HOLD.to_owned(), needed.map_or(ConfigOp::Delete, ConfigOp::Set));
-        if let Err(error) = alter_state(handles, &[change], TIMEOUT_MS).await {
+        if let Err(error) = hold.replace(&handles.metadata, needed).await {
             klamm_base::warn!(%error, release = RELEASE_RETENTION, "retention stays on hold for all restored topics");
             return;
         }
     }
     Hold::finish(data);
-    if is_held {
+    if handles.metadata.broker_config().held_topics().next().is_some() {
         klamm_base::warn!(release = RELEASE_RETENTION, "retention is on hold, so restored topics grow");
     }
 }

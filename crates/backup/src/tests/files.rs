@@ -147,6 +147,18 @@ fn the_first_start_releases_only_topics_in_which_nothing_has_expired() {
 }
 
 #[test]
+fn the_first_start_does_not_undo_a_concurrent_release() {
+    let running = Running::new();
+    report_of(&running);
+    let data = running.path("restored");
+    let node = running.runtime.block_on(Node::start(&data));
+    let hold = crate::Hold::pending(&data, &node.metadata.image()).unwrap();
+    alter(&running, &node, RETENTION_HOLD, ConfigOp::Delete);
+    running.runtime.block_on(hold.replace(&node.metadata, Some(TOPIC.to_owned()))).unwrap();
+    assert_eq!(node.metadata.broker_config().held_topics().count(), 0);
+}
+
+#[test]
 fn the_hold_includes_that_of_the_file_and_keeps_a_wildcard() {
     for (backed, file, expected) in [("", "young", "orders,young"), ("", "*", "*"), ("*", "young", "*")] {
         let running = Running::new();
