@@ -127,7 +127,7 @@ pub async fn delete_acls(handles: &BrokerHandles, stale: &[Acl], timeout_ms: i64
 }
 
 /// Sets and deletes internal keys of the cluster's configuration.
-pub async fn alter_state(
+pub(crate) async fn alter_state(
     handles: &BrokerHandles,
     changes: &[(String, ConfigOp)],
     timeout_ms: i64,
