@@ -224,7 +224,11 @@ impl Partition {
             return false;
         }
         let is_new = leader_epoch > inner.leader_epoch || !matches!(inner.role, Role::Follower(_));
-        let high_watermark = inner.high_watermark;
+        // A running write still needs the leader's value, which a fetch session does not repeat.
+        let high_watermark = match &inner.role {
+            Role::Follower(known) if !is_new => known.high_watermark,
+            Role::Follower(_) | Role::Leader(_) | Role::Quorum { .. } | Role::Offline => inner.high_watermark,
+        };
         inner.role =
             Role::Follower(Follower { leader, partition_epoch, high_watermark, refused: BTreeMap::new() });
         self.follow_epoch(&mut inner, leader_epoch);

@@ -61,6 +61,26 @@ async fn a_follower_stores_its_high_watermark_within_its_log() {
 }
 
 #[tokio::test]
+async fn a_partition_change_during_a_write_keeps_only_the_same_leaders_high_watermark() {
+    for (leader_epoch, expected) in [(1, 3), (2, 0)] {
+        let world = World::new();
+        let partition = world.partition();
+        partition.follow(FollowerAssignment { leader: Some(2), leader_epoch: 1, partition_epoch: 1 });
+        let (held, gate) = std::sync::mpsc::channel::<()>();
+        world
+            .logs()
+            .store()
+            .commit_then(Ops::new(), klamm_storage::Durability::Process, move |_| gate.recv().unwrap());
+        let records = LeaderResponse { batches: batch(3), leader_epoch: 1, high_watermark: 3, log_start: 0 };
+        let pending = partition.append_as_follower(&records, Ops::new()).unwrap().unwrap();
+        partition.follow(FollowerAssignment { leader: Some(2), leader_epoch, partition_epoch: 2 });
+        held.send(()).unwrap();
+        pending.await.unwrap();
+        assert_eq!(partition.offsets().high_watermark, expected);
+    }
+}
+
+#[tokio::test]
 async fn every_change_is_stored_periodically() {
     let world = World::new();
     let task = tokio::spawn(Arc::clone(world.logs()).run_checkpoints(5_000));
