@@ -29,7 +29,12 @@ public final class Smoke {
         if (arguments[0].equals("smoke")) {
             Map<String, Set<Integer>> input = SmokeTestDriver.generate(bootstrap, first, second, time);
             System.out.println("input complete");
-            passed = SmokeTestDriver.verify(bootstrap, input, second, arguments[5].equals("exactly_once_v2")).passed();
+            // The check of transactions reads the high watermark before the last stable offset, and fails if a commit lands in between.
+            // It therefore runs second, once the output is complete.
+            passed = SmokeTestDriver.verify(bootstrap, input, second, false).passed();
+            if (passed && arguments[5].equals("exactly_once_v2")) {
+                passed = SmokeTestDriver.verify(bootstrap, input, second, true).passed();
+            }
         } else {
             RelationalSmokeTest.DataSet.generate(first, second).produce(bootstrap, time);
             System.out.println("input complete");
