@@ -10,13 +10,13 @@ mod console;
 mod founding;
 mod join;
 mod listeners;
+mod memory_budget;
 mod node;
 mod registry;
 mod remote;
 mod settings;
 mod startup;
 mod topics;
-mod write_buffer;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

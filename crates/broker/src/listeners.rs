@@ -319,7 +319,7 @@ pub(super) fn serve(
     let protected = Some(inter_broker_listener(&bound, config).to_string()).filter(|_| brokers > 1);
     let descriptors = Descriptors::now();
     let connections = usize::try_from(descriptors.connections).unwrap_or(usize::MAX);
-    // Controller listeners have connections of their own, so that clients cannot use them up.
+    // Controller listeners have connections and request memory of their own, so that clients cannot use them up.
     let (controller_connections, broker_connections) = match bound.len() - brokers {
         0 => (0, connections),
         all if all == bound.len() => (connections, 0),
@@ -332,13 +332,14 @@ pub(super) fn serve(
         drain: DRAIN,
         quota: connection_quota(handles, config, protected, broker_connections),
         throttled: Arc::new(Semaphore::new(usize::try_from(descriptors.throttled).unwrap_or(0))),
-        memory: RequestMemory::new(config.queued_max_request_bytes),
+        memory: crate::memory_budget::requests(config),
         tls: None,
         stopping: handles.stopping.clone(),
         tasks: tasks.clone(),
     };
     let quota = connection_quota(handles, config, None, controller_connections);
-    let controller = NetOptions { quota, ..options.clone() };
+    let memory = RequestMemory::new(config.queued_max_request_bytes);
+    let controller = NetOptions { quota, memory, ..options.clone() };
     let node = node(&bound, address, hosts, handles, config, options.clone());
     registry::prepare(handles, &node, tasks);
     let mut addresses = Vec::with_capacity(bound.len());

@@ -13,8 +13,8 @@ use crate::admin::{self, Admin};
 use crate::listeners::{self, Bound};
 use crate::node::HttpSecurity;
 use crate::{
-    Broker, DataDirectory, RegistryListener, Settings, backup, console, founding, join, remote, topics,
-    write_buffer,
+    Broker, DataDirectory, RegistryListener, Settings, backup, console, founding, join, memory_budget,
+    remote, topics,
 };
 use klamm_base::clock::{Clock, StoryClock};
 use klamm_base::process::temporary::Temporary;
@@ -189,7 +189,7 @@ impl Startup {
         let Prepared { settings, is_new, voters, listeners, admin, certificates, console } = prepared;
         let remote = remote::Prepared::new(&settings.config, self.faults.is_some())?;
         let config = Arc::new(settings.config);
-        let buffer_bytes = write_buffer::budget(&config, self.memory.is_some())?;
+        let buffer_bytes = memory_budget::write_buffer(&config, self.memory.is_some())?;
         let (data, temporary) = match settings.data {
             DataDirectory::Kept(path) => (path, None),
             DataDirectory::Temporary(parent) => {

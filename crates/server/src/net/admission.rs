@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
+pub use super::request_memory::{RequestMemory, TakenMemory};
 use crate::api::Connection;
 use crate::quota::Windows;
 use crate::quota::connections::{AddressRates, ConnectionRates, Rates};
@@ -252,70 +253,6 @@ impl Drop for AdmittedConnection {
     }
 }
 
-/// Memory for requests from reading to responding: `queued.max.request.bytes`. As in Kafka (`SimpleMemoryPool`, not
-/// strict), a request is admitted while any memory is left, so that one larger than the whole limit can be served.
-#[derive(Clone, Debug)]
-pub struct RequestMemory(Option<Arc<Pool>>);
-
-#[derive(Debug)]
-struct Pool {
-    available_bytes: Mutex<i64>,
-    freed: Notify,
-}
-
-impl RequestMemory {
-    /// Creates a pool of `bytes_max`; unlimited if that is not positive.
-    pub fn new(bytes_max: i64) -> Self {
-        let pool = || Arc::new(Pool { available_bytes: Mutex::new(bytes_max), freed: Notify::new() });
-        Self((bytes_max > 0).then(pool))
-    }
-
-    /// Takes `bytes`, if any memory is left.
-    pub(crate) fn try_take(&self, bytes: usize) -> Option<TakenMemory> {
-        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
-        let Some(pool) = &self.0 else { return Some(TakenMemory { pool: None, bytes }) };
-        let mut available = pool.available_bytes.lock();
-        if *available <= 0 {
-            return None;
-        }
-        *available -= bytes;
-        if *available > 0 {
-            // Another request may be waiting.
-            pool.freed.notify_one();
-        }
-        Some(TakenMemory { pool: Some(Arc::clone(pool)), bytes })
-    }
-
-    /// Waits until memory is left, and takes `bytes` of it.
-    pub async fn take(&self, bytes: usize) -> TakenMemory {
-        loop {
-            let freed = self.0.as_ref().map(|pool| pool.freed.notified());
-            if let Some(taken) = self.try_take(bytes) {
-                return taken;
-            }
-            if let Some(freed) = freed {
-                freed.await;
-            }
-        }
-    }
-}
-
-/// Memory of one request, returned on drop.
-#[derive(Debug)]
-pub struct TakenMemory {
-    pool: Option<Arc<Pool>>,
-    bytes: i64,
-}
-
-impl Drop for TakenMemory {
-    fn drop(&mut self) {
-        if let Some(pool) = &self.pool {
-            *pool.available_bytes.lock() += self.bytes;
-            pool.freed.notify_one();
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, reason = "a test")]
@@ -465,22 +402,5 @@ mod tests {
             throttled += usize::from(matches!(admission, Admission::TooFast(1_000)));
         }
         assert_eq!(throttled, 2);
-    }
-
-    #[tokio::test]
-    async fn requests_wait_while_no_memory_is_left() {
-        let memory = RequestMemory::new(100);
-        let large = memory.take(5_000).await;
-        let mut next = pin!(memory.take(1));
-        assert!(poll(next.as_mut()).is_pending());
-        drop(large);
-        assert!(poll(next.as_mut()).is_ready());
-    }
-
-    #[tokio::test]
-    async fn without_a_limit_requests_do_not_wait() {
-        let memory = RequestMemory::new(-1);
-        let _one = memory.take(usize::MAX).await;
-        let _two = memory.take(usize::MAX).await;
     }
 }

@@ -22,7 +22,7 @@ const FIRST_READ_BYTES: usize = 2048;
 /// Event of a decoder.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Inbound {
-    /// Length of the next frame. The reader may wait for memory before it goes on.
+    /// Length of the next frame, whose API key has arrived too. The reader may wait for memory before it goes on.
     Announced(usize),
     /// Complete frame without its length.
     Frame(Bytes),
@@ -65,9 +65,13 @@ impl FrameCodec {
         if source.len() < 4 {
             return Ok(None);
         }
-        let length = source.get_i32();
+        let length = (&source[..]).get_i32();
         match usize::try_from(length) {
             Ok(bytes) if bytes > 0 && bytes <= self.frame_bytes_max => {
+                if source.len() < 4 + bytes.min(size_of::<i16>()) {
+                    return Ok(None);
+                }
+                source.advance(4);
                 self.announced = Some(bytes);
                 Ok(Some(Inbound::Announced(bytes)))
             }
@@ -205,6 +209,8 @@ mod tests {
     fn a_length_alone_reserves_little_memory() {
         let mut codec = FrameCodec::new(100 << 20);
         let mut source = BytesMut::from(&(100_i32 << 20).to_be_bytes()[..]);
+        assert_eq!(codec.decode(&mut source).unwrap(), None);
+        source.extend_from_slice(b"\0\0");
         assert_eq!(codec.decode(&mut source).unwrap(), Some(Inbound::Announced(100 << 20)));
         assert_eq!(codec.decode(&mut source).unwrap(), None);
         assert!(source.capacity() <= 2 * RESERVE_BYTES_MAX, "{}", source.capacity());

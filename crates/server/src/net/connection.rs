@@ -160,10 +160,9 @@ impl From<Disconnect> for Failure {
     }
 }
 
-/// Request that was read but not started, with the memory that it holds.
+/// Request that was read but not started.
 struct PendingRequest {
     request: Request,
-    memory: TakenMemory,
     received: Instant,
 }
 
@@ -180,7 +179,6 @@ struct InFlight {
     local: Duration,
     /// Data for client quotas.
     metered: Option<Arc<Metered>>,
-    _memory: TakenMemory,
 }
 
 impl InFlight {
@@ -214,8 +212,8 @@ struct Session {
     /// Serial request that waits until `in_flight` is empty.
     waiting: Option<PendingRequest>,
     outbox: Outbox,
-    /// Memory for the frame that is being read.
-    memory: Option<TakenMemory>,
+    /// Memory for the frame that is being read, or is in `waiting`.
+    memory: TakenMemory,
     /// Pending wait for that memory; nothing is read until it completes.
     taking: Option<BoxFuture<'static, TakenMemory>>,
     /// Pending wait until the store admits the request in `waiting`.
@@ -244,7 +242,7 @@ impl Session {
             in_flight: VecDeque::with_capacity(1),
             waiting: None,
             outbox: Outbox::new(is_buffered),
-            memory: None,
+            memory: TakenMemory::default(),
             taking: None,
             admitting: None,
             gathering: None,
@@ -289,7 +287,7 @@ impl Session {
                 outcome = first_outcome(&mut self.in_flight) => self.answered(outcome?)?,
                 memory = taken(&mut self.taking) => {
                     self.taking = None;
-                    self.memory = Some(memory);
+                    self.memory = memory;
                 }
                 admitted = taken(&mut self.admitting) => {
                     self.admitting = None;
@@ -302,11 +300,12 @@ impl Session {
                         self.reading_ended = Some(End::Client);
                         ending.cancel();
                     }
-                    Some(Inbound::Announced(bytes)) => self.announced(bytes),
+                    Some(Inbound::Announced(bytes)) => self.announced(bytes, &frames.buffer),
                     Some(Inbound::Frame(frame)) => self.received(frame)?,
                 },
                 written = self.outbox.write(&mut writer, &metrics), if !self.outbox.is_empty() => written?,
                 () = gathered(&mut self.gathering) => self.gathering = None,
+                () = self.memory.expire(), if self.admitting.is_none() => {}
                 () = unmuted(&clock, self.muted_until_ms) => self.muted_until_ms = None,
                 _ = self.broker.caught_up.wait(), if !self.broker.caught_up.initialized() => {}
                 () = ending.cancelled(), if self.reading_ended.is_none() => {
@@ -328,6 +327,7 @@ impl Session {
             self.waiting.take_if(|read| is_quiet && self.connection.is_reauthentication(&read.request))?;
         // Other connections must not wait for this one's appends meanwhile.
         self.gathering = None;
+        self.memory.release();
         Some(read.request)
     }
 
@@ -363,12 +363,12 @@ impl Session {
         last.is_some_and(|metered| metered.is_limited())
     }
 
-    /// Reserves memory for the next frame. If that takes time, responses are written meanwhile: they may hold the
-    /// memory.
-    fn announced(&mut self, bytes: usize) {
+    /// Reserves memory for the next frame. If that takes time, responses are written meanwhile.
+    fn announced(&mut self, bytes: usize, read: &[u8]) {
         self.connection.touch(self.broker.clock.monotonic_ms());
-        self.memory = self.options.memory.try_take(bytes);
-        if self.memory.is_none() {
+        if let Some(memory) = self.options.memory.try_take(bytes, read) {
+            self.memory = memory;
+        } else {
             let memory = self.options.memory.clone();
             self.taking = Some(Box::pin(async move { memory.take(bytes).await }));
         }
@@ -377,9 +377,6 @@ impl Session {
     /// Starts the request in a frame, or keeps it until earlier ones are answered.
     fn received(&mut self, frame: Bytes) -> Result<(), Failure> {
         self.connection.touch(self.broker.clock.monotonic_ms());
-        let Some(memory) = self.memory.take() else {
-            return Err(Failure::Protocol("frame without a length".to_owned()));
-        };
         let request = dispatch::parse(frame, self.connection.listener.kind)?;
         let ends_ms = self.connection.session_ends_ms();
         if ends_ms.is_some_and(|ends_ms| ends_ms <= self.connection.active_ms()) && !request.is_login() {
@@ -391,7 +388,7 @@ impl Session {
         {
             return Err(Failure::Protocol(conflict));
         }
-        let read = PendingRequest { request, memory, received: Instant::now() };
+        let read = PendingRequest { request, received: Instant::now() };
         if self.may_start(&read.request) {
             self.admit(read)
         } else {
@@ -442,7 +439,7 @@ impl Session {
     }
 
     fn start(&mut self, read: PendingRequest, _admitted: Option<Admitted>) -> Result<(), Failure> {
-        let PendingRequest { request, memory, received } = read;
+        let PendingRequest { request, received } = read;
         let metered = Metered::start(&self.broker, &self.connection, &request);
         let context = Context { metered: metered.clone(), ..request.context(&self.broker, &self.connection) };
         let (api, version, frame_bytes) = (request.api, request.header.api_version, request.frame_bytes);
@@ -454,6 +451,7 @@ impl Session {
         let started = Instant::now();
         metered.iter().for_each(|metered| metered.resume(started));
         let running = dispatch::start(request, context)?;
+        self.memory.release();
         let ended = Instant::now();
         metered.iter().for_each(|metered| metered.pause(ended));
         let local = ended.duration_since(started);
@@ -469,7 +467,6 @@ impl Session {
             started,
             local,
             metered,
-            _memory: memory,
         });
         Ok(())
     }

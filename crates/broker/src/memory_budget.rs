@@ -1,15 +1,25 @@
-//! Chooses the memory budget for writes that await a flush.
+//! Chooses the memory budgets for writes that await a flush, and for requests that await their start.
 
 use klamm_base::platform::memory_limit;
 use klamm_config::{BrokerConfig, ConfigError};
+use klamm_server::net::admission::RequestMemory;
 
 const KEY: &str = "klamm.log.write.buffer.bytes";
 const BYTES_MIN: u64 = 48 << 20;
 const DEFAULT_BYTES_MAX: u64 = 128 << 20;
 /// The default is at most this fraction of the memory limit, as the WAL takes as much again in the page cache.
 const DEFAULT_DIVISOR: u64 = 8;
+/// Produce requests that wait for the store may take this fraction of the memory limit.
+const REQUESTS_DIVISOR: u64 = 16;
 
-pub(crate) fn budget(config: &BrokerConfig, is_in_memory: bool) -> Result<u64, ConfigError> {
+pub(crate) fn requests(config: &BrokerConfig) -> RequestMemory {
+    match memory_limit().filter(|_| config.queued_max_request_bytes <= 0) {
+        Some(limit) => RequestMemory::soft((limit / REQUESTS_DIVISOR).cast_signed()),
+        None => RequestMemory::new(config.queued_max_request_bytes),
+    }
+}
+
+pub(crate) fn write_buffer(config: &BrokerConfig, is_in_memory: bool) -> Result<u64, ConfigError> {
     let configured = config.number(KEY);
     if is_in_memory && configured.is_some() {
         klamm_base::warn!(key = KEY, "key has no effect, as this broker keeps its data in memory");
