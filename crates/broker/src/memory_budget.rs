@@ -13,10 +13,17 @@ const DEFAULT_DIVISOR: u64 = 8;
 const REQUESTS_DIVISOR: u64 = 16;
 
 pub(crate) fn requests(config: &BrokerConfig) -> RequestMemory {
-    match memory_limit().filter(|_| config.queued_max_request_bytes <= 0) {
-        Some(limit) => RequestMemory::soft((limit / REQUESTS_DIVISOR).cast_signed()),
-        None => RequestMemory::new(config.queued_max_request_bytes),
+    let (bytes, limit) = (config.queued_max_request_bytes, memory_limit());
+    match limit {
+        Some(limit) if bytes <= 0 => return RequestMemory::soft((limit / REQUESTS_DIVISOR).cast_signed()),
+        Some(limit) if bytes.unsigned_abs() > limit / 4 => klamm_base::warn!(
+            key = "queued.max.request.bytes",
+            memory_limit = limit,
+            "requests may exhaust the memory: set at most a quarter of the limit, or remove the key"
+        ),
+        _ => {}
     }
+    RequestMemory::new(bytes)
 }
 
 pub(crate) fn write_buffer(config: &BrokerConfig, is_in_memory: bool) -> Result<u64, ConfigError> {

@@ -504,7 +504,7 @@ impl Session {
 
     /// Time of the last activity; `None` if the connection has been idle for too long.
     fn idle_since(&self, now_ms: MonotonicMs) -> Option<MonotonicMs> {
-        if !self.in_flight.is_empty() {
+        if !self.in_flight.is_empty() || self.admitting.is_some() {
             return Some(now_ms);
         }
         let since_ms = self.connection.active_ms();

@@ -14,6 +14,8 @@ use tokio::time::Sleep;
 
 /// Time after which a request that its client holds up stops counting against a soft limit.
 const LEASE: Duration = Duration::from_secs(1);
+/// Requests up to this size bypass a soft limit, so that they do not queue behind slow uploads. Their sockets buffer more.
+const SMALL_BYTES: usize = 64 << 10;
 
 /// Memory for requests. As in Kafka (`SimpleMemoryPool`, not strict), a request is admitted while any memory is left, so that
 /// one larger than the whole limit can be served.
@@ -44,7 +46,7 @@ impl RequestMemory {
         Self::with(bytes_max, false)
     }
 
-    /// Creates a pool that is safe as a default: only Produce requests wait for it, and stalled clients cannot keep it.
+    /// Creates a pool that is safe as a default: only large Produce requests wait for it, and stalled clients cannot keep it.
     pub fn soft(bytes_max: i64) -> Self {
         Self::with(bytes_max, true)
     }
@@ -56,9 +58,9 @@ impl RequestMemory {
 
     /// Takes the memory for a frame of `bytes`, unless it has to wait. `read` is what has arrived of it.
     pub(super) fn try_take(&self, bytes: usize, read: &[u8]) -> Option<TakenMemory> {
-        let is_unread_produce =
-            read.len() < bytes && read.starts_with(&(ApiKey::Produce as i16).to_be_bytes());
-        let Some(pool) = self.0.as_ref().filter(|pool| !pool.is_soft || is_unread_produce) else {
+        let is_large_produce =
+            bytes > SMALL_BYTES && read.starts_with(&(ApiKey::Produce as i16).to_be_bytes());
+        let Some(pool) = self.0.as_ref().filter(|pool| !pool.is_soft || is_large_produce) else {
             return Some(TakenMemory::default());
         };
         let _turn = pool.turn.try_lock().ok()?;
@@ -141,12 +143,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_soft_limit_delays_only_produce_requests_that_are_still_unread() {
+    async fn a_soft_limit_delays_only_large_produce_requests() {
         let memory = RequestMemory::soft(100);
         let _all = memory.take(100).await;
-        assert!(memory.try_take(5_000, PRODUCE).is_none());
-        assert!(memory.try_take(5_000, FETCH).is_some());
-        assert!(memory.try_take(50, &[0; 50]).is_some());
+        assert!(memory.try_take(900_000, PRODUCE).is_none());
+        assert!(memory.try_take(900_000, FETCH).is_some());
+        assert!(memory.try_take(5_000, PRODUCE).is_some());
     }
 
     #[tokio::test(start_paused = true)]
@@ -155,10 +157,10 @@ mod tests {
             let mut stalled = memory.take(100).await;
             // A trickle of bytes interrupts the wait, but does not renew the lease.
             for _ in 0..2 {
-                assert!(memory.try_take(50, PRODUCE).is_none());
+                assert!(memory.try_take(900_000, PRODUCE).is_none());
                 let _ = tokio::time::timeout(LEASE * 2 / 3, stalled.expire()).await;
             }
-            assert_eq!(memory.try_take(50, PRODUCE).is_some(), is_returned);
+            assert_eq!(memory.try_take(900_000, PRODUCE).is_some(), is_returned);
         }
     }
 }
