@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "an error of the client must fail the test")]
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
@@ -22,6 +23,7 @@ use klamm_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
 };
 use klamm_server::logging::LogLevels;
+use klamm_server::node::BrokerHandles;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -79,6 +81,11 @@ impl Server {
     /// Host and port for clients.
     pub fn address(&self) -> &str {
         &self.address
+    }
+
+    /// Components of a broker in this process.
+    pub fn handles(&self) -> Arc<BrokerHandles> {
+        self.broker.as_ref().unwrap().handles().upgrade().unwrap()
     }
 
     pub async fn connect(&self) -> Client {

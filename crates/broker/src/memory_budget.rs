@@ -19,7 +19,7 @@ pub(crate) fn requests(config: &BrokerConfig) -> RequestMemory {
         Some(limit) if bytes.unsigned_abs() > limit / 4 => klamm_base::warn!(
             key = "queued.max.request.bytes",
             memory_limit = limit,
-            "requests may exhaust the memory: set at most a quarter of the limit, or remove the key"
+            "requests may exhaust the memory: remove the key, or lower it and socket.request.max.bytes to a quarter of the limit"
         ),
         _ => {}
     }

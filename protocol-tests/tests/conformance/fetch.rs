@@ -277,30 +277,6 @@ async fn an_append_completes_a_waiting_fetch() {
 }
 
 #[tokio::test]
-async fn waiting_fetches_leave_the_request_memory_to_the_append_that_completes_them() {
-    let server =
-        Server::with(&[("socket.request.max.bytes", "2000"), ("queued.max.request.bytes", "2000")]).await;
-    let mut producer = server.connect().await;
-    let topic = filled(&mut producer, &[]).await;
-    let wait = request(12, &topic, vec![wanted(0, 0)])
-        .with_max_wait_ms(LONG_MS)
-        .with_rack_id("x".repeat(1500).into());
-    let mut consumers = Vec::new();
-    for _ in 0..8 {
-        let mut consumer = server.connect().await;
-        // This round trip lets the broker start the fetches before it.
-        only(consumer.call(12, &request(12, &topic, vec![wanted(0, 0)])).await);
-        consumer.send(12, 1, &wait).await;
-        consumers.push(consumer);
-    }
-    producer.produce(9, &topic, 0, Some(batch(&["awaited"]))).await;
-    for mut consumer in consumers {
-        assert!(consumer.receive_frame().await.unwrap().windows(7).any(|bytes| bytes == b"awaited"));
-    }
-    server.stop().await;
-}
-
-#[tokio::test]
 async fn a_waiting_fetch_waits_for_min_bytes() {
     let server = Server::start().await;
     let (mut consumer, mut producer) = (server.connect().await, server.connect().await);

@@ -25,6 +25,7 @@ mod produce;
 mod quotas;
 mod releases;
 mod removed;
+mod request_memory;
 mod security;
 mod share_groups;
 mod share_state;

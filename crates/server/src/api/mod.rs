@@ -30,6 +30,7 @@ mod registry_append;
 mod registry_requests;
 mod release;
 mod request;
+mod request_memory;
 mod response;
 mod schemas;
 mod share;
@@ -63,6 +64,7 @@ pub(crate) use klamm_log::{FilePart, GroupCommit};
 pub(crate) use login::{LoginReply, LoginState};
 pub(crate) use metered::Metered;
 pub(crate) use request::Request;
+pub use request_memory::{RequestMemory, TakenMemory};
 pub(crate) use response::{Encoded, Running};
 pub(crate) use throttle::throttle_client;
 

@@ -22,7 +22,7 @@ const FIRST_READ_BYTES: usize = 2048;
 /// Event of a decoder.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Inbound {
-    /// Length of the next frame, whose API key has arrived too. The reader may wait for memory before it goes on.
+    /// Length of the next frame, whose API key has arrived too. The reader may wait for memory before it continues.
     Announced(usize),
     /// Complete frame without its length.
     Frame(Bytes),

@@ -18,14 +18,13 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, DuplexStream};
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 
-use super::admission::TakenMemory;
 use super::codec::{FrameCodec, FrameError, Frames, Inbound, other_protocol};
 use super::listener::NetOptions;
 use super::login;
 use super::outbox::{ClientWriter, MeasuredRequest, Outbox};
 use crate::api::{
-    ApiEntry, Connection, Context, Disconnect, Encoded, GroupCommit, Metered, Request, Running, dispatch,
-    throttle_client,
+    ApiEntry, Connection, Context, Disconnect, Encoded, GroupCommit, Metered, Request, Running, TakenMemory,
+    dispatch, throttle_client,
 };
 use crate::node::BrokerHandles;
 use crate::node::failure_log::FailureKind;
@@ -281,12 +280,13 @@ impl Session {
             if is_done && let Some(end) = self.reading_ended {
                 return Ok(end);
             }
-            let may_read = self.may_read();
+            let (may_read, waits_for_broker) = (self.may_read(), self.waits_for_broker());
             tokio::select! {
                 biased;
                 outcome = first_outcome(&mut self.in_flight) => self.answered(outcome?)?,
                 memory = taken(&mut self.taking) => {
                     self.taking = None;
+                    self.connection.touch(clock.monotonic_ms());
                     self.memory = memory;
                 }
                 admitted = taken(&mut self.admitting) => {
@@ -305,7 +305,7 @@ impl Session {
                 },
                 written = self.outbox.write(&mut writer, &metrics), if !self.outbox.is_empty() => written?,
                 () = gathered(&mut self.gathering) => self.gathering = None,
-                () = self.memory.expire(), if self.admitting.is_none() => {}
+                () = self.memory.expire(), if !waits_for_broker => {}
                 () = unmuted(&clock, self.muted_until_ms) => self.muted_until_ms = None,
                 _ = self.broker.caught_up.wait(), if !self.broker.caught_up.initialized() => {}
                 () = ending.cancelled(), if self.reading_ended.is_none() => {
@@ -354,6 +354,13 @@ impl Session {
             && self.in_flight.len() < REQUESTS_IN_FLIGHT_MAX
             && !self.is_limited_by_quota()
             && self.outbox.bytes() < UNWRITTEN_BYTES_MAX
+    }
+
+    /// True if the broker, not the client, holds up the next request.
+    fn waits_for_broker(&self) -> bool {
+        self.taking.is_some()
+            || self.admitting.is_some()
+            || self.waiting.is_some() && (self.connection.is_held() || !self.broker.caught_up.initialized())
     }
 
     /// True if the client has a quota. Its next request is read only after the previous response: until then the
@@ -441,7 +448,11 @@ impl Session {
     fn start(&mut self, read: PendingRequest, _admitted: Option<Admitted>) -> Result<(), Failure> {
         let PendingRequest { request, received } = read;
         let metered = Metered::start(&self.broker, &self.connection, &request);
-        let context = Context { metered: metered.clone(), ..request.context(&self.broker, &self.connection) };
+        let mut context =
+            Context { metered: metered.clone(), ..request.context(&self.broker, &self.connection) };
+        if request.api.key == ApiKey::Produce as i16 {
+            context.memory = std::mem::take(&mut self.memory);
+        }
         let (api, version, frame_bytes) = (request.api, request.header.api_version, request.frame_bytes);
         let sent_version = request.sent_version;
         self.connection.note_request(&self.broker, &request);
@@ -504,7 +515,7 @@ impl Session {
 
     /// Time of the last activity; `None` if the connection has been idle for too long.
     fn idle_since(&self, now_ms: MonotonicMs) -> Option<MonotonicMs> {
-        if !self.in_flight.is_empty() || self.admitting.is_some() {
+        if !self.in_flight.is_empty() || self.waits_for_broker() {
             return Some(now_ms);
         }
         let since_ms = self.connection.active_ms();

@@ -11,6 +11,5 @@ pub mod listener;
 pub mod local;
 pub mod login;
 mod outbox;
-mod request_memory;
 pub mod sockets;
 pub mod tls;

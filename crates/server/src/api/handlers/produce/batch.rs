@@ -22,6 +22,7 @@ use klamm_log::{
 use klamm_metadata::TopicImage;
 use klamm_protocol::batch::BatchView;
 use klamm_protocol::compression::Compression;
+use klamm_storage::Admitted;
 
 /// Client id of admin clients. Only these may write to internal topics.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
@@ -43,6 +44,12 @@ pub(super) enum Outcome {
     AwaitsSchema(Batch, Arc<SchemaValidation>, Arc<()>),
     AwaitsTransaction(Batch, Producer, Verification),
     Queued(PendingAppend),
+}
+
+impl Outcome {
+    pub fn is_waiting(&self) -> bool {
+        matches!(self, Self::AwaitsSchema(..) | Self::AwaitsTransaction(..))
+    }
 }
 
 pub(super) struct Batch {
@@ -185,6 +192,7 @@ impl<'a> Writer<'a> {
                             &batch.records,
                         ))
                         .await;
+                        let _admitted = self.admitted(batch.records.len()).await;
                         outcome = checked
                             .map_err(|error| self.invalid(&batch, error))
                             .and_then(|()| self.append_or_await_verification(batch))
@@ -210,6 +218,8 @@ impl<'a> Writer<'a> {
         {
             refused.extend(verify(broker, Arc::clone(id), *producer, unverified, self.supports).await);
         }
+        let _admitted =
+            self.admitted(waiting.iter().map(|(_, _, batch, ..)| batch.records.len()).sum()).await;
         let (mut all, mut done) = (Vec::new(), done.into_iter());
         for (position, place, batch, _, verification) in waiting {
             let queued = match refused.get(&batch.key()) {
@@ -221,6 +231,11 @@ impl<'a> Writer<'a> {
         }
         all.extend(done);
         all
+    }
+
+    /// Waits for room in the writer's queue. The room that the request got at its start has gone to others since.
+    async fn admitted(&self, bytes: usize) -> Admitted {
+        Box::pin(self.context.broker.logs.store().admit_records(klamm_storage::Source::Producer, bytes)).await
     }
 
     fn append(

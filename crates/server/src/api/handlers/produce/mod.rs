@@ -45,10 +45,11 @@ const TOPIC_IDS_FROM: i16 = 13;
 
 /// Takes each batch as far as it gets without waiting. The returned future does the rest, and builds the response.
 pub(in crate::api) fn begin(
-    context: Context,
+    mut context: Context,
     request: ProduceRequest,
     header: RequestHeader,
 ) -> Result<Running, Disconnect> {
+    let memory = std::mem::take(&mut context.memory);
     if let Some(command) = RegistryAppend::of(&request) {
         return Ok(Box::pin(async move {
             response::encode(&context, &header, command.serve(&context).await).map(Some)
@@ -58,9 +59,11 @@ pub(in crate::api) fn begin(
     let deadline_ms = context.broker.clock.monotonic_ms() + i64::from(request.timeout_ms);
     let transactional_id = request.transactional_id.as_ref().map(|id| text::shared(id));
     let (mut response, outcomes) = admit_all(&Writer::new(&context, acks, version), request);
+    let memory = outcomes.iter().any(|(_, outcome)| outcome.is_waiting()).then_some(memory);
     Ok(Box::pin(async move {
         let queued =
             Writer::new(&context, acks, version).queue_all(outcomes, transactional_id.as_ref()).await;
+        drop(memory);
         let mut failed = None;
         for ((topic, index), queued) in queued {
             let stored = match queued {

@@ -1,7 +1,8 @@
-//! Limits the memory of requests that are being read or wait for their start.
+//! Limits the memory of large requests.
 //!
-//! As in Kafka, a request returns its memory before it waits for others. A Produce request that kept it until its records are
-//! replicated would block the fetches that replicate them.
+//! A request takes its memory before it is read, and returns it when it starts. A Produce request returns it once its batches are in
+//! the writer's queue, which has a limit of its own. No request keeps it while it waits for its own replication, and small ones never
+//! wait for it, so neither elections nor replication depend on what clients upload.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use tokio::time::Sleep;
 
 /// Time after which a request that its client holds up stops counting against a soft limit.
 const LEASE: Duration = Duration::from_secs(1);
-/// Requests up to this size bypass a soft limit, so that they do not queue behind slow uploads. Their sockets buffer more.
+/// Requests up to this size bypass the limit, so that they do not queue behind slow uploads. Their sockets buffer more.
 const SMALL_BYTES: usize = 64 << 10;
 
 /// Memory for requests. As in Kafka (`SimpleMemoryPool`, not strict), a request is admitted while any memory is left, so that
@@ -57,10 +58,10 @@ impl RequestMemory {
     }
 
     /// Takes the memory for a frame of `bytes`, unless it has to wait. `read` is what has arrived of it.
-    pub(super) fn try_take(&self, bytes: usize, read: &[u8]) -> Option<TakenMemory> {
-        let is_large_produce =
-            bytes > SMALL_BYTES && read.starts_with(&(ApiKey::Produce as i16).to_be_bytes());
-        let Some(pool) = self.0.as_ref().filter(|pool| !pool.is_soft || is_large_produce) else {
+    pub(crate) fn try_take(&self, bytes: usize, read: &[u8]) -> Option<TakenMemory> {
+        let is_produce = read.starts_with(&(ApiKey::Produce as i16).to_be_bytes());
+        let Some(pool) = self.0.as_ref().filter(|pool| bytes > SMALL_BYTES && (is_produce || !pool.is_soft))
+        else {
             return Some(TakenMemory::default());
         };
         let _turn = pool.turn.try_lock().ok()?;
@@ -90,7 +91,7 @@ pub struct TakenMemory {
 
 impl TakenMemory {
     /// Returns memory of a soft limit [`LEASE`] after the first call. Waits forever if there is none. Cancel safe.
-    pub(super) async fn expire(&mut self) {
+    pub(crate) async fn expire(&mut self) {
         if !self.pool.as_ref().is_some_and(|pool| pool.is_soft) {
             return std::future::pending().await;
         }
@@ -98,7 +99,7 @@ impl TakenMemory {
         self.release();
     }
 
-    pub(super) fn release(&mut self) {
+    pub(crate) fn release(&mut self) {
         *self = Self::default();
     }
 }
@@ -130,7 +131,7 @@ mod tests {
         let (mut first, mut second) = (pin!(memory.take(1)), pin!(memory.take(1)));
         assert!(first.as_mut().now_or_never().is_none() && second.as_mut().now_or_never().is_none());
         drop(large);
-        assert!(memory.try_take(10, FETCH).is_none(), "a new request overtakes");
+        assert!(memory.try_take(900_000, FETCH).is_none(), "a new request overtakes");
         assert!(second.as_mut().now_or_never().is_none());
         assert!(first.now_or_never().is_some() && second.now_or_never().is_some());
     }
