@@ -91,7 +91,7 @@ config_keys! {
     "max.connection.creation.rate" max_connection_creation_rate: i32 = "2147483647", ClusterWide, AtLeast(0), "Maximum number of new connections per second; further ones wait to be accepted.";
     "connections.max.idle.ms" connections_max_idle_ms: i64 = "600000", ReadOnly, Any, "Time in milliseconds after which an idle connection is closed.";
     "queued.max.requests" queued_max_requests: i32 = "500", ReadOnly, AtLeast(1), "Maximum number of requests in progress; above it, no further ones are read." idle reason::QUEUE;
-    "queued.max.request.bytes" queued_max_request_bytes: i64 = "-1", ReadOnly, Any, "Maximum bytes of requests above 64 KiB that are being read or wait to be processed; further ones stay in their sockets. With -1, only Produce requests have a soft limit, which is a sixteenth of the memory.";
+    "queued.max.request.bytes" queued_max_request_bytes: i64 = "-1", ReadOnly, Any, "Maximum bytes of Produce requests above 64 KiB that are being read or wait to be stored; further ones stay in their sockets. Other large requests get as much again. With -1, only Produce requests have a soft limit, which is a sixteenth of the memory.";
     "telemetry.max.bytes" telemetry_max_bytes: i32 = "1048576", ReadOnly, AtLeast(1), "Maximum bytes of one push of client metrics, both compressed and decompressed.";
     "max.request.partition.size.limit" max_request_partition_size_limit: i32 = "2000", ReadOnly, AtLeast(1), "Maximum number of partitions in a DescribeTopicPartitions response.";
     "fetch.max.bytes" fetch_max_bytes: i32 = "57671680", ReadOnly, AtLeast(1024), "Maximum bytes in a fetch response; one batch is always returned.";

@@ -25,6 +25,17 @@ fn large(topic: &Topic) -> ProduceRequest {
     produce_request(12, topic, 0, Some(batch(&[&"x".repeat(LARGE_BYTES)])))
 }
 
+/// Waits for a record, and is as large as the fetch of a follower with thousands of partitions.
+fn large_fetch(topic: &Topic) -> FetchRequest {
+    let wanted = vec![FetchPartition::default().with_partition_max_bytes(1 << 20)];
+    let padding = ForgottenTopic::default().with_partitions(vec![0; LARGE_BYTES / 4]);
+    FetchRequest::default()
+        .with_topics(vec![FetchTopic::default().with_topic(topic.wire_name()).with_partitions(wanted)])
+        .with_min_bytes(1)
+        .with_max_wait_ms(2 * PATIENCE_MS)
+        .with_forgotten_topics_data(vec![padding])
+}
+
 fn framed(frame: &[u8]) -> Vec<u8> {
     [&u32::try_from(frame.len()).unwrap().to_be_bytes(), frame].concat()
 }
@@ -86,13 +97,7 @@ async fn waiting_fetches_leave_the_memory_to_the_append_that_completes_them() {
     let server = limited().await;
     let mut producer = server.connect().await;
     let topic = producer.create_topic(1, &[]).await;
-    let wanted = vec![FetchPartition::default().with_partition_max_bytes(1 << 20)];
-    let padding = ForgottenTopic::default().with_partitions(vec![0; LARGE_BYTES / 4]);
-    let wait = FetchRequest::default()
-        .with_topics(vec![FetchTopic::default().with_topic(topic.wire_name()).with_partitions(wanted)])
-        .with_min_bytes(1)
-        .with_max_wait_ms(2 * PATIENCE_MS)
-        .with_forgotten_topics_data(vec![padding]);
+    let wait = large_fetch(&topic);
     let mut consumers = Vec::new();
     for _ in 0..4 {
         let mut consumer = server.connect().await;
@@ -109,7 +114,7 @@ async fn waiting_fetches_leave_the_memory_to_the_append_that_completes_them() {
 
 /// Votes, heartbeats and the fetches of followers can share the listener with such clients.
 #[tokio::test]
-async fn stalled_uploads_do_not_delay_small_requests() {
+async fn stalled_uploads_delay_only_large_produce_requests() {
     let server = limited().await;
     let mut client = server.connect().await;
     let topic = client.create_topic(1, &[]).await;
@@ -122,6 +127,7 @@ async fn stalled_uploads_do_not_delay_small_requests() {
     }
     round_trips(&mut client).await;
     assert_eq!(client.produce(12, &topic, 0, Some(batch(&["small"]))).await.error_code, 0);
+    assert_eq!(client.call(12, &large_fetch(&topic)).await.responses.len(), 1);
     for uploader in &mut stalled {
         uploader.send_raw(&upload[100..]).await;
     }
@@ -174,5 +180,27 @@ async fn batches_wait_for_the_store_after_the_transaction_coordinator() {
     drop((room, store));
     assert_eq!(produce_error(&mut producer).await, 0);
     assert_eq!(appended(&server, &topic), 1);
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_connection_holds_the_memory_of_one_request() {
+    let server = limited().await;
+    let (mut client, mut bystander) = (server.connect().await, server.connect().await);
+    let (topic, other) = (client.create_topic(1, &[]).await, client.create_topic(1, &[]).await);
+    let (mut producer, request) = transactional(&server, &topic, "a").await;
+    let pause = server.handles().logs.store().pause_writes();
+    for number in 0..2 {
+        producer.send(12, number, &request).await;
+        round_trips(&mut client).await;
+    }
+    bystander.send(12, 1, &large(&other)).await;
+    round_trips(&mut client).await;
+    let read = appended(&server, &other);
+    drop(pause);
+    assert_eq!(read, 1, "the bystander waits for the coordinator of another client");
+    for _ in 0..2 {
+        assert_eq!(produce_error(&mut producer).await, 0);
+    }
     server.stop().await;
 }

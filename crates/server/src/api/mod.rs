@@ -64,7 +64,8 @@ pub(crate) use klamm_log::{FilePart, GroupCommit};
 pub(crate) use login::{LoginReply, LoginState};
 pub(crate) use metered::Metered;
 pub(crate) use request::Request;
-pub use request_memory::{RequestMemory, TakenMemory};
+pub use request_memory::RequestMemory;
+pub(crate) use request_memory::{MemorySlot, TakenMemory};
 pub(crate) use response::{Encoded, Running};
 pub(crate) use throttle::throttle_client;
 

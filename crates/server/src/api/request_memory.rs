@@ -1,16 +1,16 @@
 //! Limits the memory of large requests.
 //!
 //! A request takes its memory before it is read, and returns it when it starts. A Produce request returns it once its batches are in
-//! the writer's queue, which has a limit of its own. No request keeps it while it waits for its own replication, and small ones never
-//! wait for it, so neither elections nor replication depend on what clients upload.
+//! the writer's queue, which has a limit of its own. Only Produce requests wait for the memory of Produce requests, so neither
+//! elections nor replication depend on what producers upload.
 
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::ApiKey;
-use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Mutex, Notify, OwnedMutexGuard};
 use tokio::time::Sleep;
 
 /// Time after which a request that its client holds up stops counting against a soft limit.
@@ -21,102 +21,105 @@ const SMALL_BYTES: usize = 64 << 10;
 /// Memory for requests. As in Kafka (`SimpleMemoryPool`, not strict), a request is admitted while any memory is left, so that
 /// one larger than the whole limit can be served.
 #[derive(Clone, Debug)]
-pub struct RequestMemory(Option<Arc<Pool>>);
+pub struct RequestMemory {
+    produce: Option<Arc<Pool>>,
+    others: Option<Arc<Pool>>,
+}
+
+/// Lets a connection hold the memory of only one request, so that its pipeline cannot use up the pool.
+#[derive(Debug, Default)]
+pub(crate) struct MemorySlot(Arc<Mutex<()>>);
 
 #[derive(Debug)]
 struct Pool {
-    available_bytes: Mutex<i64>,
+    available_bytes: parking_lot::Mutex<i64>,
     /// Held by the first request that waits. The lock is fair, so none starves.
-    turn: tokio::sync::Mutex<()>,
+    turn: Mutex<()>,
     freed: Notify,
     is_soft: bool,
 }
 
 impl Pool {
-    fn take(self: &Arc<Self>, bytes: usize) -> Option<TakenMemory> {
-        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
-        let mut available = Some(self.available_bytes.lock()).filter(|available| **available > 0)?;
-        *available -= bytes;
-        Some(TakenMemory { pool: Some(Arc::clone(self)), bytes, lease: None })
+    fn new(bytes_max: i64, is_soft: bool) -> Option<Arc<Self>> {
+        let (available_bytes, turn) = (parking_lot::Mutex::new(bytes_max), Mutex::new(()));
+        (bytes_max > 0).then(|| Arc::new(Self { available_bytes, turn, freed: Notify::new(), is_soft }))
+    }
+
+    async fn take(&self, bytes: i64) {
+        let _turn = self.turn.lock().await;
+        while *self.available_bytes.lock() <= 0 {
+            self.freed.notified().await;
+        }
+        *self.available_bytes.lock() -= bytes;
     }
 }
 
 impl RequestMemory {
-    /// Creates the pool of `queued.max.request.bytes`; unlimited if `bytes_max` is not positive.
+    /// Creates the limit of `queued.max.request.bytes`; unlimited if `bytes_max` is not positive.
     pub fn new(bytes_max: i64) -> Self {
-        Self::with(bytes_max, false)
+        Self { produce: Pool::new(bytes_max, false), others: Pool::new(bytes_max, false) }
     }
 
-    /// Creates a pool that is safe as a default: only large Produce requests wait for it, and stalled clients cannot keep it.
+    /// Creates a limit that is safe as a default: it applies only to Produce requests, and stalled clients cannot keep the memory.
     pub fn soft(bytes_max: i64) -> Self {
-        Self::with(bytes_max, true)
+        Self { produce: Pool::new(bytes_max, true), others: None }
     }
 
-    fn with(bytes_max: i64, is_soft: bool) -> Self {
-        let (available_bytes, turn) = (Mutex::new(bytes_max), tokio::sync::Mutex::new(()));
-        Self((bytes_max > 0).then(|| Arc::new(Pool { available_bytes, turn, freed: Notify::new(), is_soft })))
-    }
-
-    /// Takes the memory for a frame of `bytes`, unless it has to wait. `read` is what has arrived of it.
-    pub(crate) fn try_take(&self, bytes: usize, read: &[u8]) -> Option<TakenMemory> {
+    /// Waits for the memory of a frame of `bytes`; `None` if no limit applies to it. `read` is what has arrived of it.
+    pub(crate) fn take(
+        &self,
+        bytes: usize,
+        read: &[u8],
+        slot: &MemorySlot,
+    ) -> Option<BoxFuture<'static, TakenMemory>> {
         let is_produce = read.starts_with(&(ApiKey::Produce as i16).to_be_bytes());
-        let Some(pool) = self.0.as_ref().filter(|pool| bytes > SMALL_BYTES && (is_produce || !pool.is_soft))
-        else {
-            return Some(TakenMemory::default());
-        };
-        let _turn = pool.turn.try_lock().ok()?;
-        pool.take(bytes)
-    }
-
-    /// Waits until memory is left, and takes `bytes` of it.
-    pub async fn take(&self, bytes: usize) -> TakenMemory {
-        let Some(pool) = &self.0 else { return TakenMemory::default() };
-        let _turn = pool.turn.lock().await;
-        loop {
-            if let Some(taken) = pool.take(bytes) {
-                return taken;
-            }
-            pool.freed.notified().await;
-        }
+        let pool = if is_produce { &self.produce } else { &self.others };
+        let pool = Arc::clone(pool.as_ref().filter(|_| bytes > SMALL_BYTES)?);
+        let (bytes, slot) = (i64::try_from(bytes).unwrap_or(i64::MAX), Arc::clone(&slot.0));
+        Some(Box::pin(async move {
+            let slot = slot.lock_owned().await;
+            pool.take(bytes).await;
+            TakenMemory(Some(Taken { pool, bytes, lease: None, _slot: slot }))
+        }))
     }
 }
 
 /// Memory of one request, returned on drop.
 #[derive(Debug, Default)]
-pub struct TakenMemory {
-    pool: Option<Arc<Pool>>,
+pub(crate) struct TakenMemory(Option<Taken>);
+
+#[derive(Debug)]
+struct Taken {
+    pool: Arc<Pool>,
     bytes: i64,
     lease: Option<Pin<Box<Sleep>>>,
+    _slot: OwnedMutexGuard<()>,
 }
 
 impl TakenMemory {
     /// Returns memory of a soft limit [`LEASE`] after the first call. Waits forever if there is none. Cancel safe.
     pub(crate) async fn expire(&mut self) {
-        if !self.pool.as_ref().is_some_and(|pool| pool.is_soft) {
+        let Some(taken) = self.0.as_mut().filter(|taken| taken.pool.is_soft) else {
             return std::future::pending().await;
-        }
-        self.lease.get_or_insert_with(|| Box::pin(tokio::time::sleep(LEASE))).await;
+        };
+        taken.lease.get_or_insert_with(|| Box::pin(tokio::time::sleep(LEASE))).await;
         self.release();
     }
 
     pub(crate) fn release(&mut self) {
-        *self = Self::default();
+        self.0 = None;
     }
 }
 
-impl Drop for TakenMemory {
+impl Drop for Taken {
     fn drop(&mut self) {
-        if let Some(pool) = &self.pool {
-            *pool.available_bytes.lock() += self.bytes;
-            pool.freed.notify_one();
-        }
+        *self.pool.available_bytes.lock() += self.bytes;
+        self.pool.freed.notify_one();
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::pin::pin;
-
     use futures_util::FutureExt as _;
 
     use super::*;
@@ -124,44 +127,52 @@ mod tests {
     const PRODUCE: &[u8] = &[0, 0];
     const FETCH: &[u8] = &[0, 1];
 
+    /// Asks for 900 kB on a new connection.
+    fn take(memory: &RequestMemory, read: &[u8]) -> BoxFuture<'static, TakenMemory> {
+        memory.take(900_000, read, &MemorySlot::default()).expect("a limit")
+    }
+
     #[tokio::test]
     async fn requests_wait_in_order_while_no_memory_is_left() {
-        let memory = RequestMemory::new(100);
-        let large = memory.take(5_000).await;
-        let (mut first, mut second) = (pin!(memory.take(1)), pin!(memory.take(1)));
-        assert!(first.as_mut().now_or_never().is_none() && second.as_mut().now_or_never().is_none());
-        drop(large);
-        assert!(memory.try_take(900_000, FETCH).is_none(), "a new request overtakes");
-        assert!(second.as_mut().now_or_never().is_none());
-        assert!(first.now_or_never().is_some() && second.now_or_never().is_some());
+        for kind in [PRODUCE, FETCH] {
+            let memory = RequestMemory::new(100);
+            let large = take(&memory, kind).await;
+            let (mut first, mut second) = (take(&memory, kind), take(&memory, kind));
+            assert!(first.as_mut().now_or_never().is_none() && second.as_mut().now_or_never().is_none());
+            drop(large);
+            assert!(take(&memory, kind).now_or_never().is_none(), "a new request overtakes");
+            assert!(second.as_mut().now_or_never().is_none());
+            assert!(first.now_or_never().is_some());
+            assert!(second.now_or_never().is_some());
+        }
     }
 
-    #[tokio::test]
-    async fn without_a_limit_requests_do_not_wait() {
-        let memory = RequestMemory::new(-1);
-        let _first = memory.take(usize::MAX).await;
-        assert!(memory.take(usize::MAX).now_or_never().is_some());
-    }
-
-    #[tokio::test]
-    async fn a_soft_limit_delays_only_large_produce_requests() {
-        let memory = RequestMemory::soft(100);
-        let _all = memory.take(100).await;
-        assert!(memory.try_take(900_000, PRODUCE).is_none());
-        assert!(memory.try_take(900_000, FETCH).is_some());
-        assert!(memory.try_take(5_000, PRODUCE).is_some());
+    #[test]
+    fn some_requests_have_no_limit() {
+        for (memory, bytes, kind) in [
+            (RequestMemory::new(-1), usize::MAX, PRODUCE),
+            (RequestMemory::new(100), SMALL_BYTES, PRODUCE),
+            (RequestMemory::new(100), SMALL_BYTES, FETCH),
+            (RequestMemory::soft(100), SMALL_BYTES, PRODUCE),
+            (RequestMemory::soft(100), usize::MAX, FETCH),
+        ] {
+            assert!(
+                memory.take(bytes, kind, &MemorySlot::default()).is_none(),
+                "{memory:?} {bytes} {kind:?}"
+            );
+        }
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_stalled_client_keeps_only_memory_of_a_hard_limit() {
         for (memory, is_returned) in [(RequestMemory::soft(100), true), (RequestMemory::new(100), false)] {
-            let mut stalled = memory.take(100).await;
+            let mut stalled = take(&memory, PRODUCE).await;
             // A trickle of bytes interrupts the wait, but does not renew the lease.
             for _ in 0..2 {
-                assert!(memory.try_take(900_000, PRODUCE).is_none());
+                assert!(take(&memory, PRODUCE).now_or_never().is_none());
                 let _ = tokio::time::timeout(LEASE * 2 / 3, stalled.expire()).await;
             }
-            assert_eq!(memory.try_take(900_000, PRODUCE).is_some(), is_returned);
+            assert_eq!(take(&memory, PRODUCE).now_or_never().is_some(), is_returned);
         }
     }
 }

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use crate::api::Connection;
-pub use crate::api::{RequestMemory, TakenMemory};
+pub use crate::api::RequestMemory;
 use crate::quota::Windows;
 use crate::quota::connections::{AddressRates, ConnectionRates, Rates};
 use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};

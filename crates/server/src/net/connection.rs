@@ -23,8 +23,8 @@ use super::listener::NetOptions;
 use super::login;
 use super::outbox::{ClientWriter, MeasuredRequest, Outbox};
 use crate::api::{
-    ApiEntry, Connection, Context, Disconnect, Encoded, GroupCommit, Metered, Request, Running, TakenMemory,
-    dispatch, throttle_client,
+    ApiEntry, Connection, Context, Disconnect, Encoded, GroupCommit, MemorySlot, Metered, Request, Running,
+    TakenMemory, dispatch, throttle_client,
 };
 use crate::node::BrokerHandles;
 use crate::node::failure_log::FailureKind;
@@ -213,6 +213,7 @@ struct Session {
     outbox: Outbox,
     /// Memory for the frame that is being read, or is in `waiting`.
     memory: TakenMemory,
+    slot: MemorySlot,
     /// Pending wait for that memory; nothing is read until it completes.
     taking: Option<BoxFuture<'static, TakenMemory>>,
     /// Pending wait until the store admits the request in `waiting`.
@@ -242,6 +243,7 @@ impl Session {
             waiting: None,
             outbox: Outbox::new(is_buffered),
             memory: TakenMemory::default(),
+            slot: MemorySlot::default(),
             taking: None,
             admitting: None,
             gathering: None,
@@ -280,13 +282,12 @@ impl Session {
             if is_done && let Some(end) = self.reading_ended {
                 return Ok(end);
             }
-            let (may_read, waits_for_broker) = (self.may_read(), self.waits_for_broker());
+            let may_read = self.may_read();
             tokio::select! {
                 biased;
                 outcome = first_outcome(&mut self.in_flight) => self.answered(outcome?)?,
                 memory = taken(&mut self.taking) => {
                     self.taking = None;
-                    self.connection.touch(clock.monotonic_ms());
                     self.memory = memory;
                 }
                 admitted = taken(&mut self.admitting) => {
@@ -305,7 +306,7 @@ impl Session {
                 },
                 written = self.outbox.write(&mut writer, &metrics), if !self.outbox.is_empty() => written?,
                 () = gathered(&mut self.gathering) => self.gathering = None,
-                () = self.memory.expire(), if !waits_for_broker => {}
+                () = self.memory.expire(), if self.admitting.is_none() => {}
                 () = unmuted(&clock, self.muted_until_ms) => self.muted_until_ms = None,
                 _ = self.broker.caught_up.wait(), if !self.broker.caught_up.initialized() => {}
                 () = ending.cancelled(), if self.reading_ended.is_none() => {
@@ -356,13 +357,6 @@ impl Session {
             && self.outbox.bytes() < UNWRITTEN_BYTES_MAX
     }
 
-    /// True if the broker, not the client, holds up the next request.
-    fn waits_for_broker(&self) -> bool {
-        self.taking.is_some()
-            || self.admitting.is_some()
-            || self.waiting.is_some() && (self.connection.is_held() || !self.broker.caught_up.initialized())
-    }
-
     /// True if the client has a quota. Its next request is read only after the previous response: until then the
     /// throttle time is not known.
     fn is_limited_by_quota(&self) -> bool {
@@ -373,12 +367,7 @@ impl Session {
     /// Reserves memory for the next frame. If that takes time, responses are written meanwhile.
     fn announced(&mut self, bytes: usize, read: &[u8]) {
         self.connection.touch(self.broker.clock.monotonic_ms());
-        if let Some(memory) = self.options.memory.try_take(bytes, read) {
-            self.memory = memory;
-        } else {
-            let memory = self.options.memory.clone();
-            self.taking = Some(Box::pin(async move { memory.take(bytes).await }));
-        }
+        self.taking = self.options.memory.take(bytes, read, &self.slot);
     }
 
     /// Starts the request in a frame, or keeps it until earlier ones are answered.
@@ -515,7 +504,7 @@ impl Session {
 
     /// Time of the last activity; `None` if the connection has been idle for too long.
     fn idle_since(&self, now_ms: MonotonicMs) -> Option<MonotonicMs> {
-        if !self.in_flight.is_empty() || self.waits_for_broker() {
+        if !self.in_flight.is_empty() || self.admitting.is_some() {
             return Some(now_ms);
         }
         let since_ms = self.connection.active_ms();
