@@ -36,6 +36,12 @@ def assert_prints(machine: Machine, example: Example, *variable: str) -> None:
     output.compare(machine.run(command), *variable)
 
 
+def assert_shows(machine: Machine, example: Example) -> None:
+    """Compares both streams, in the order of a terminal."""
+    command, output = example.parts
+    output.compare(machine.run(command.replace("klamm ", "2>&1 klamm ")))
+
+
 @runs(
     *(f"operations/{name}" for name in ("replicate", "min-insync", "replace")),
     *(f"balancing/{name}" for name in ("add", "cordon", "remove", "uncordon")),
@@ -112,6 +118,29 @@ def test_reports_of_a_growing_cluster(network: Network, examples: list[Example])
     plan.compare(first.run(preview), r"(?<= up ).*", r"(?<=orders-).*", r"(?<= with ).*B")
 
 
+@runs("balancing/assignment", "balancing/reassign", "balancing/verify")
+def test_moving_one_partition(network: Network, examples: list[Example]) -> None:
+    assignment, reassign, verify = examples
+    first, *others = network.several("first", "second", "third", "fourth")
+    first.serve("klamm --listen :9092 --data-dir /var/lib/klamm")
+    for node, machine in enumerate(others, 2):
+        machine.serve(f"{join(node)} --data-dir /var/lib/klamm")
+    client = Client(first)
+    until("four brokers", lambda: len(client.brokers()) == 4)
+    client.tool("topics --create --topic orders --replica-assignment 1:2:3")
+    client.produce("orders", "apples")
+    first.write("move.json", assignment)
+    assert_shows(first, reassign)
+    until("the end of the move", lambda: "is completed" in first.run(verify.parts[0]))
+    assert_shows(first, verify)
+    client.await_replicas(1, 2, 4)
+    client.await_record("orders", "apples")
+
+    first.write("move.json", *re.findall(r"{.*}", reassign.printed))
+    first.run(reassign.parts[0])
+    client.await_replicas(1, 2, 3)
+
+
 @runs("monitoring/ready", "sizing/load")
 def test_a_node_is_ready_for_load(machine: Machine, examples: list[Example]) -> None:
     ready, load = examples
@@ -184,6 +213,22 @@ def test_skipping_a_batch(machine: Machine, examples: list[Example]) -> None:
     assert machine.run(look).splitlines() == [f"{offset} order-{offset}" for offset in range(1234, 1400)]
     machine.run(skip)
     assert re.search(r"orders +0 +1300 ", client.tool("consumer-groups --describe --group billing"))
+
+
+@runs("troubleshooting/reset-preview", "troubleshooting/reset", "troubleshooting/reset-check")
+def test_resetting_offsets(machine: Machine, examples: list[Example]) -> None:
+    preview, reset, check = examples
+    machine.serve()
+    client = Client(machine)
+    client.produce("orders", "apples", "pears", "plums")
+    client.tool(COMMIT)
+    assert_shows(machine, preview)
+    assert re.search(r"orders +0 +3 +3 +0 ", machine.run(check.parts[0]))
+    assert re.search(r"NEW-OFFSET\nbilling +orders +0 +0\b", machine.run(reset))
+    assert_shows(machine, check)
+    assert client.tool("consume orders --group billing --max-messages 3") == "apples\npears\nplums\n"
+    machine.run(reset.replace("--topic orders", "--topic orders:0").replace("--to-earliest", "--to-offset 2"))
+    assert client.tool("consume orders --group billing --max-messages 1") == "plums\n"
 
 
 @runs("troubleshooting/export")

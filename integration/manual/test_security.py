@@ -85,10 +85,10 @@ def compare(machine: Machine, example: Example, *variable: str) -> None:
 
 @runs(
     *(f"security/{name}" for name in ("one-line", "log", "client", "create")),
-    *(f"security/{name}" for name in ("refused", "denied", "grant", "password", "reader")),
+    *(f"security/{name}" for name in ("refused", "denied", "grant", "password", "second-mechanism", "reader")),
 )
 def test_one_line(machine: Machine, examples: list[Example]) -> None:
-    lines, log, client, create, refused, denied, grant, password, reader = examples
+    lines, log, client, create, refused, denied, grant, password, second_mechanism, reader = examples
     tls, user, everything = lines.parts
     broker = machine.serve(tls)
     Client(machine, options=f"{TRUST} -X security.protocol=SSL").round_trip()
@@ -116,8 +116,20 @@ def test_one_line(machine: Machine, examples: list[Example]) -> None:
     assert bob.is_refused("authorization failed", "orders-eu")
     machine.run(grant)
     machine.run(refused.parts[0])
+
+    def bob_with(secret: str, mechanism: str) -> Client:
+        return Client(machine, options=f"{TRUST} {login('bob', secret, mechanism=mechanism)}")
+
+    assert bob_with("secret2", "SCRAM-SHA-256").brokers()
     compare(machine, password)
-    assert Client(machine, options=f"{TRUST} {login('alice', 'secret3')}").brokers()
+    for mechanism in ("PLAIN", "SCRAM-SHA-512"):
+        assert bob_with("secret3", mechanism).brokers()
+    assert bob_with("secret3", "SCRAM-SHA-256").is_refused("Authentication failed")
+    compare(machine, second_mechanism)
+    for mechanism in ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"):
+        assert bob_with("secret3", mechanism).brokers()
+        assert bob_with("secret2", mechanism).is_refused("Authentication failed")
+
     machine.run(reader)
     carol = Client(machine, options=f"{TRUST} {login('carol', 'secret4')}")
     assert machine.run(carol.kcat("-G reports -o beginning -c 1 -q orders-eu")) == "apples\n"

@@ -132,11 +132,17 @@ def test_production_cluster(machine: Machine, page: Page) -> None:
     await_report("All is well")
     await_series('absent(ALERTS{alertname="KlammDown"})')
 
-    for name in ("backup", "late-order", "disaster", "restore"):
+    for name in ("backup", "late-order", "disaster"):
         machine.run(page[name])
+    report = machine.run(page["restore"])
+    original = re.search(r"Backup of cluster (\S+)", report)
+    assert original and f"of the new cluster {original[1]}," in report
+    assert "release the hold" in report
     start_and_wait(page["start-restored"])
     start_and_wait(page["start-empty"])
     await_report("All is well")
+    defaults = machine.run("klamm configs --describe --broker-defaults --command-config admin.properties")
+    assert "orders" not in defaults, "the start releases the retention hold"
     assert_prints(machine, page["restored"])
     assert_prints(machine, page["resumed"])
     topic = machine.run("klamm topics --describe --topic orders --command-config admin.properties")
