@@ -1,12 +1,14 @@
 //! Which requests wait for the request memory and for the store, and when they return the memory.
 
 use bytes::Bytes;
+use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use kafka_protocol::messages::{
-    DescribeTransactionsRequest, FetchRequest, FindCoordinatorRequest, InitProducerIdRequest, TransactionalId,
+    AddPartitionsToTxnRequest, DescribeTransactionsRequest, FetchRequest, FindCoordinatorRequest,
+    InitProducerIdRequest, TransactionalId,
 };
 use klamm_base::clock::Clock;
-use klamm_protocol::batch::{BatchBuilder, TRANSACTIONAL};
+use klamm_protocol::batch::{BatchBuilder, BatchView, TRANSACTIONAL};
 use klamm_protocol::messages::{ProduceRequest, ProduceResponse};
 use protocol_tests::groups::text;
 use protocol_tests::server::{
@@ -201,6 +203,55 @@ async fn a_connection_holds_the_memory_of_one_request() {
     assert_eq!(read, 1, "the bystander waits for the coordinator of another client");
     for _ in 0..2 {
         assert_eq!(produce_error(&mut producer).await, 0);
+    }
+    server.stop().await;
+}
+
+/// If the broker read the end of the connection meanwhile, it could drop batches that were sent with acks=0.
+#[tokio::test]
+async fn nothing_is_read_until_waiting_batches_are_queued() {
+    let server = limited().await;
+    let mut client = server.connect().await;
+    let (topic, other) = (client.create_topic(1, &[]).await, client.create_topic(1, &[]).await);
+    let (mut producer, request) = transactional(&server, &topic, "a").await;
+    let pause = server.handles().logs.store().pause_writes();
+    producer.send(12, 1, &request).await;
+    producer.send(12, 2, &produce_request(12, &other, 0, Some(batch(&["next"])))).await;
+    round_trips(&mut client).await;
+    let read = appended(&server, &other);
+    drop(pause);
+    assert_eq!(read, 0);
+    for _ in 0..2 {
+        assert_eq!(produce_error(&mut producer).await, 0);
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn waiting_batches_are_queued_before_earlier_requests_are_answered() {
+    let server = limited().await;
+    let mut client = server.connect().await;
+    let (topic, other) = (client.create_topic(1, &[]).await, client.create_topic(1, &[]).await);
+    let (mut producer, request) = transactional(&server, &topic, "a").await;
+    let records = request.topic_data[0].partition_data[0].records.as_ref().unwrap();
+    let header = BatchView::header(records).unwrap();
+    let added = AddPartitionsToTxnTopic::default().with_name(topic.wire_name()).with_partitions(vec![0]);
+    let add = AddPartitionsToTxnRequest::default()
+        .with_v3_and_below_transactional_id(text("a").into())
+        .with_v3_and_below_producer_id(header.producer_id().into())
+        .with_v3_and_below_producer_epoch(header.producer_epoch())
+        .with_v3_and_below_topics(vec![added]);
+    producer.call(3, &add).await;
+    let pause = server.handles().logs.store().pause_writes();
+    producer.send(12, 1, &produce_request(12, &other, 0, Some(batch(&["earlier"])))).await;
+    // In this version the coordinator only verifies the partition, and writes nothing.
+    producer.send(11, 2, &request).await;
+    round_trips(&mut client).await;
+    let queued = appended(&server, &topic);
+    drop(pause);
+    assert_eq!(queued, 1);
+    for number in 1..=2_i32 {
+        assert_eq!(producer.receive_frame().await.unwrap()[..4], number.to_be_bytes());
     }
     server.stop().await;
 }

@@ -63,6 +63,8 @@ pub(crate) struct Connection {
     pub(super) alive: Arc<()>,
     /// Shared with each request that waits for schema validation or for the lab.
     pub(super) holds: Arc<()>,
+    /// Shared with a Produce request until all its batches are in the writer's queue.
+    pub(super) queuing: Arc<()>,
     /// Broker whose heartbeats use this connection, with its epoch.
     heartbeat_broker: Mutex<Option<(NodeId, i64)>>,
     session: OnceLock<Session>,
@@ -94,6 +96,7 @@ impl Connection {
             software: OnceLock::new(),
             alive: Arc::default(),
             holds: Arc::default(),
+            queuing: Arc::default(),
             heartbeat_broker: Mutex::new(None),
             session: OnceLock::new(),
             impersonated: OnceLock::new(),
@@ -139,6 +142,11 @@ impl Connection {
     /// True while a request waits for schema validation or for the lab. Later ones must not overtake it.
     pub(crate) fn is_held(&self) -> bool {
         Arc::strong_count(&self.holds) > 1
+    }
+
+    /// True while the latest request has batches that wait to enter the writer's queue.
+    pub(crate) fn is_queuing(&self) -> bool {
+        Arc::strong_count(&self.queuing) > 1
     }
 
     /// Sets the user of a client that is authenticated otherwise than by SASL.

@@ -8,7 +8,6 @@ use tokio_util::sync::CancellationToken;
 use super::connection::Connection;
 use super::metered::Metered;
 use super::permissions::Checks;
-use super::request_memory::TakenMemory;
 use super::unencodable::Unencodable;
 use crate::node::BrokerHandles;
 use klamm_base::error::ErrorCode;
@@ -23,8 +22,6 @@ pub(crate) struct Context {
     pub(crate) client_id: Option<String>,
     /// Size of this request.
     pub(crate) request_bytes: usize,
-    /// Memory of a Produce request, which its handler returns.
-    pub(crate) memory: TakenMemory,
     /// Data for client quotas; `None` without quotas.
     pub(crate) metered: Option<Arc<Metered>>,
     /// True if a broker forwarded the request to this node as the active controller.
@@ -42,7 +39,6 @@ impl Context {
             broker: Arc::clone(&self.broker),
             connection: Arc::clone(&self.connection),
             client_id: None,
-            memory: TakenMemory::default(),
             metered: None,
             checks: self.checks.clone(),
             interrupt: None,

@@ -30,7 +30,6 @@ mod registry_append;
 mod registry_requests;
 mod release;
 mod request;
-mod request_memory;
 mod response;
 mod schemas;
 mod share;
@@ -64,8 +63,6 @@ pub(crate) use klamm_log::{FilePart, GroupCommit};
 pub(crate) use login::{LoginReply, LoginState};
 pub(crate) use metered::Metered;
 pub(crate) use request::Request;
-pub use request_memory::RequestMemory;
-pub(crate) use request_memory::{MemorySlot, TakenMemory};
 pub(crate) use response::{Encoded, Running};
 pub(crate) use throttle::throttle_client;
 

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use super::api_entry::ApiEntry;
 use super::connection::Connection;
 use super::context::{Context, Disconnect};
-use super::request_memory::TakenMemory;
 use super::response::Running;
 use crate::node::BrokerHandles;
 use klamm_base::process::end::contain;
@@ -52,7 +51,6 @@ impl Request {
             api: self.api.name,
             client_id: self.header.client_id.clone(),
             request_bytes: self.body_bytes(),
-            memory: TakenMemory::default(),
             metered: None,
             forwarded: false,
             checks: None,

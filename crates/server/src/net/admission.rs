@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
+pub use super::request_memory::RequestMemory;
 use crate::api::Connection;
-pub use crate::api::RequestMemory;
 use crate::quota::Windows;
 use crate::quota::connections::{AddressRates, ConnectionRates, Rates};
 use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};

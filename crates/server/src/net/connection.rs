@@ -2,7 +2,8 @@
 //!
 //! A *pipelined* request starts as soon as it is read, while earlier ones still run. A *serial* request starts when
 //! all earlier ones are answered, so that it sees their effects. While a serial request waits, nothing more is
-//! read: the memory that a client can occupy is bounded.
+//! read: the memory that a client can occupy is bounded. The same holds for a Produce request until its batches are
+//! queued. So the end of a connection is never read while received records could still be dropped.
 
 use std::collections::VecDeque;
 use std::io;
@@ -22,9 +23,10 @@ use super::codec::{FrameCodec, FrameError, Frames, Inbound, other_protocol};
 use super::listener::NetOptions;
 use super::login;
 use super::outbox::{ClientWriter, MeasuredRequest, Outbox};
+use super::request_memory::TakenMemory;
 use crate::api::{
-    ApiEntry, Connection, Context, Disconnect, Encoded, GroupCommit, MemorySlot, Metered, Request, Running,
-    TakenMemory, dispatch, throttle_client,
+    ApiEntry, Connection, Context, Disconnect, Encoded, GroupCommit, Metered, Request, Running, dispatch,
+    throttle_client,
 };
 use crate::node::BrokerHandles;
 use crate::node::failure_log::FailureKind;
@@ -211,9 +213,8 @@ struct Session {
     /// Serial request that waits until `in_flight` is empty.
     waiting: Option<PendingRequest>,
     outbox: Outbox,
-    /// Memory for the frame that is being read, or is in `waiting`.
+    /// Memory for the frame that is being read, is in `waiting`, or has batches that are not queued yet.
     memory: TakenMemory,
-    slot: MemorySlot,
     /// Pending wait for that memory; nothing is read until it completes.
     taking: Option<BoxFuture<'static, TakenMemory>>,
     /// Pending wait until the store admits the request in `waiting`.
@@ -243,7 +244,6 @@ impl Session {
             waiting: None,
             outbox: Outbox::new(is_buffered),
             memory: TakenMemory::default(),
-            slot: MemorySlot::default(),
             taking: None,
             admitting: None,
             gathering: None,
@@ -282,10 +282,13 @@ impl Session {
             if is_done && let Some(end) = self.reading_ended {
                 return Ok(end);
             }
-            let may_read = self.may_read();
+            let (may_read, is_queuing) = (self.may_read(), self.connection.is_queuing());
             tokio::select! {
                 biased;
-                outcome = first_outcome(&mut self.in_flight) => self.answered(outcome?)?,
+                progress = progress(&mut self.in_flight, &self.connection) => match progress {
+                    Progress::Queued => self.memory.release(),
+                    Progress::Answered(outcome) => self.answered(outcome?)?,
+                },
                 memory = taken(&mut self.taking) => {
                     self.taking = None;
                     self.memory = memory;
@@ -306,7 +309,7 @@ impl Session {
                 },
                 written = self.outbox.write(&mut writer, &metrics), if !self.outbox.is_empty() => written?,
                 () = gathered(&mut self.gathering) => self.gathering = None,
-                () = self.memory.expire(), if self.admitting.is_none() => {}
+                () = self.memory.expire(), if self.admitting.is_none() && !is_queuing => {}
                 () = unmuted(&clock, self.muted_until_ms) => self.muted_until_ms = None,
                 _ = self.broker.caught_up.wait(), if !self.broker.caught_up.initialized() => {}
                 () = ending.cancelled(), if self.reading_ended.is_none() => {
@@ -349,6 +352,7 @@ impl Session {
 
     fn may_read(&self) -> bool {
         self.waiting.is_none()
+            && !self.connection.is_queuing()
             && self.taking.is_none()
             && self.reading_ended.is_none()
             && self.muted_until_ms.is_none()
@@ -367,7 +371,7 @@ impl Session {
     /// Reserves memory for the next frame. If that takes time, responses are written meanwhile.
     fn announced(&mut self, bytes: usize, read: &[u8]) {
         self.connection.touch(self.broker.clock.monotonic_ms());
-        self.taking = self.options.memory.take(bytes, read, &self.slot);
+        self.taking = self.options.memory.take(bytes, read);
     }
 
     /// Starts the request in a frame, or keeps it until earlier ones are answered.
@@ -396,8 +400,9 @@ impl Session {
     fn may_start(&self, request: &Request) -> bool {
         let before = self.in_flight.back();
         // With rules of a test, one request follows the other, as in Apache Kafka.
-        let is_ordered =
-            self.connection.is_held() || self.broker.faults.as_ref().is_some_and(|faults| faults.has_rules());
+        let is_ordered = self.connection.is_held()
+            || self.connection.is_queuing()
+            || self.broker.faults.as_ref().is_some_and(|faults| faults.has_rules());
         before.is_none_or(|before| before.api.pipelined && request.api.pipelined && !is_ordered)
             && !dispatch::is_delayed(request, &self.broker)
             && !self.connection.is_reauthentication(request)
@@ -437,11 +442,7 @@ impl Session {
     fn start(&mut self, read: PendingRequest, _admitted: Option<Admitted>) -> Result<(), Failure> {
         let PendingRequest { request, received } = read;
         let metered = Metered::start(&self.broker, &self.connection, &request);
-        let mut context =
-            Context { metered: metered.clone(), ..request.context(&self.broker, &self.connection) };
-        if request.api.key == ApiKey::Produce as i16 {
-            context.memory = std::mem::take(&mut self.memory);
-        }
+        let context = Context { metered: metered.clone(), ..request.context(&self.broker, &self.connection) };
         let (api, version, frame_bytes) = (request.api, request.header.api_version, request.frame_bytes);
         let sent_version = request.sent_version;
         self.connection.note_request(&self.broker, &request);
@@ -451,7 +452,9 @@ impl Session {
         let started = Instant::now();
         metered.iter().for_each(|metered| metered.resume(started));
         let running = dispatch::start(request, context)?;
-        self.memory.release();
+        if !self.connection.is_queuing() {
+            self.memory.release();
+        }
         let ended = Instant::now();
         metered.iter().for_each(|metered| metered.pause(ended));
         let local = ended.duration_since(started);
@@ -512,10 +515,31 @@ impl Session {
     }
 }
 
-/// Waits for the oldest request; forever if there is none.
-async fn first_outcome(in_flight: &mut VecDeque<InFlight>) -> Result<Option<Encoded>, Disconnect> {
-    let Some(first) = in_flight.front_mut() else { return std::future::pending().await };
-    std::future::poll_fn(|task| first.poll(task)).await
+enum Progress {
+    /// The batches of the latest request are in the writer's queue.
+    Queued,
+    /// The oldest request is complete.
+    Answered(Result<Option<Encoded>, Disconnect>),
+}
+
+/// Waits for progress of the requests; forever if there is none. Cancel safe.
+async fn progress(in_flight: &mut VecDeque<InFlight>, connection: &Connection) -> Progress {
+    std::future::poll_fn(|task| {
+        // These batches must not hold their memory until earlier requests are replicated.
+        if let Some(last) = in_flight.back_mut().filter(|_| connection.is_queuing()) {
+            if let Poll::Ready(outcome) = last.poll(task) {
+                last.running = Box::pin(std::future::ready(outcome));
+            }
+            if !connection.is_queuing() {
+                return Poll::Ready(Progress::Queued);
+            }
+            if in_flight.len() == 1 {
+                return Poll::Pending;
+            }
+        }
+        in_flight.front_mut().map_or(Poll::Pending, |first| first.poll(task).map(Progress::Answered))
+    })
+    .await
 }
 
 async fn idle_deadline(clock: &Clock, since_ms: MonotonicMs, idle_ms_max: i64) {

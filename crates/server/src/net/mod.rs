@@ -11,5 +11,6 @@ pub mod listener;
 pub mod local;
 pub mod login;
 mod outbox;
+mod request_memory;
 pub mod sockets;
 pub mod tls;

@@ -10,12 +10,13 @@
 //!   13 has topic ids.
 //! - The first batch of a transaction in a partition waits for the transaction coordinator. Since version 12 this
 //!   adds the partition to the transaction; before, it has to be added already (KIP-890).
-//! - A batch may first wait for schema validation. Its connection starts no other request meanwhile.
+//! - A batch may first wait for schema validation. During either wait, its connection reads no other request.
 
 mod batch;
 mod response;
 
 use std::pin::pin;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use kafka_protocol::messages::TopicName;
@@ -45,11 +46,10 @@ const TOPIC_IDS_FROM: i16 = 13;
 
 /// Takes each batch as far as it gets without waiting. The returned future does the rest, and builds the response.
 pub(in crate::api) fn begin(
-    mut context: Context,
+    context: Context,
     request: ProduceRequest,
     header: RequestHeader,
 ) -> Result<Running, Disconnect> {
-    let memory = std::mem::take(&mut context.memory);
     if let Some(command) = RegistryAppend::of(&request) {
         return Ok(Box::pin(async move {
             response::encode(&context, &header, command.serve(&context).await).map(Some)
@@ -59,11 +59,12 @@ pub(in crate::api) fn begin(
     let deadline_ms = context.broker.clock.monotonic_ms() + i64::from(request.timeout_ms);
     let transactional_id = request.transactional_id.as_ref().map(|id| text::shared(id));
     let (mut response, outcomes) = admit_all(&Writer::new(&context, acks, version), request);
-    let memory = outcomes.iter().any(|(_, outcome)| outcome.is_waiting()).then_some(memory);
+    let is_waiting = outcomes.iter().any(|(_, outcome)| outcome.is_waiting());
+    let queuing = is_waiting.then(|| Arc::clone(&context.connection.queuing));
     Ok(Box::pin(async move {
         let queued =
             Writer::new(&context, acks, version).queue_all(outcomes, transactional_id.as_ref()).await;
-        drop(memory);
+        drop(queuing);
         let mut failed = None;
         for ((topic, index), queued) in queued {
             let stored = match queued {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::ApiKey;
-use tokio::sync::{Mutex, Notify, OwnedMutexGuard};
+use tokio::sync::{Mutex, Notify};
 use tokio::time::Sleep;
 
 /// Time after which a request that its client holds up stops counting against a soft limit.
@@ -25,10 +25,6 @@ pub struct RequestMemory {
     produce: Option<Arc<Pool>>,
     others: Option<Arc<Pool>>,
 }
-
-/// Lets a connection hold the memory of only one request, so that its pipeline cannot use up the pool.
-#[derive(Debug, Default)]
-pub(crate) struct MemorySlot(Arc<Mutex<()>>);
 
 #[derive(Debug)]
 struct Pool {
@@ -66,39 +62,32 @@ impl RequestMemory {
     }
 
     /// Waits for the memory of a frame of `bytes`; `None` if no limit applies to it. `read` is what has arrived of it.
-    pub(crate) fn take(
-        &self,
-        bytes: usize,
-        read: &[u8],
-        slot: &MemorySlot,
-    ) -> Option<BoxFuture<'static, TakenMemory>> {
+    pub(super) fn take(&self, bytes: usize, read: &[u8]) -> Option<BoxFuture<'static, TakenMemory>> {
         let is_produce = read.starts_with(&(ApiKey::Produce as i16).to_be_bytes());
         let pool = if is_produce { &self.produce } else { &self.others };
         let pool = Arc::clone(pool.as_ref().filter(|_| bytes > SMALL_BYTES)?);
-        let (bytes, slot) = (i64::try_from(bytes).unwrap_or(i64::MAX), Arc::clone(&slot.0));
+        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         Some(Box::pin(async move {
-            let slot = slot.lock_owned().await;
             pool.take(bytes).await;
-            TakenMemory(Some(Taken { pool, bytes, lease: None, _slot: slot }))
+            TakenMemory(Some(Taken { pool, bytes, lease: None }))
         }))
     }
 }
 
 /// Memory of one request, returned on drop.
 #[derive(Debug, Default)]
-pub(crate) struct TakenMemory(Option<Taken>);
+pub(super) struct TakenMemory(Option<Taken>);
 
 #[derive(Debug)]
 struct Taken {
     pool: Arc<Pool>,
     bytes: i64,
     lease: Option<Pin<Box<Sleep>>>,
-    _slot: OwnedMutexGuard<()>,
 }
 
 impl TakenMemory {
     /// Returns memory of a soft limit [`LEASE`] after the first call. Waits forever if there is none. Cancel safe.
-    pub(crate) async fn expire(&mut self) {
+    pub(super) async fn expire(&mut self) {
         let Some(taken) = self.0.as_mut().filter(|taken| taken.pool.is_soft) else {
             return std::future::pending().await;
         };
@@ -106,7 +95,7 @@ impl TakenMemory {
         self.release();
     }
 
-    pub(crate) fn release(&mut self) {
+    pub(super) fn release(&mut self) {
         self.0 = None;
     }
 }
@@ -127,9 +116,9 @@ mod tests {
     const PRODUCE: &[u8] = &[0, 0];
     const FETCH: &[u8] = &[0, 1];
 
-    /// Asks for 900 kB on a new connection.
+    /// Asks for 900 kB.
     fn take(memory: &RequestMemory, read: &[u8]) -> BoxFuture<'static, TakenMemory> {
-        memory.take(900_000, read, &MemorySlot::default()).expect("a limit")
+        memory.take(900_000, read).expect("a limit")
     }
 
     #[tokio::test]
@@ -156,10 +145,7 @@ mod tests {
             (RequestMemory::soft(100), SMALL_BYTES, PRODUCE),
             (RequestMemory::soft(100), usize::MAX, FETCH),
         ] {
-            assert!(
-                memory.take(bytes, kind, &MemorySlot::default()).is_none(),
-                "{memory:?} {bytes} {kind:?}"
-            );
+            assert!(memory.take(bytes, kind).is_none(), "{memory:?} {bytes} {kind:?}");
         }
     }
 
