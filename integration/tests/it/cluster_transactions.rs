@@ -13,6 +13,9 @@ use integration::report;
 use integration::transactions::{
     PARTITIONS, Progress, TOPIC, WRITERS, Work, seconds, seed, under_transactions,
 };
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{ProduceRequest, TopicName, TransactionalId};
+use klamm::log::batch::{BatchBuilder, TRANSACTIONAL};
 
 /// Response timeout, after which the request is sent again.
 const ANSWER: Duration = Duration::from_secs(3);
@@ -97,4 +100,36 @@ fn klamm_and_kafka_complete_each_others_transactions() {
     let layout = Layout::three(Kind::under_test(), Voters::Initial).quick().with_kind(1, Kind::Kafka);
     // Nodes are not paused, as a mixed cluster took up to twenty seconds to continue without one: too long for this test.
     lose_nodes(layout, false);
+}
+
+#[test]
+fn a_batch_waits_for_a_hung_coordinator_only_until_it_is_fenced() {
+    const NOT_ENOUGH_REPLICAS: i16 = 19;
+    const INVALID_PRODUCER_ID_MAPPING: i16 = 49;
+    let layout = Layout::three(Kind::Klamm, Voters::Fixed).quick().with("request.timeout.ms", "600000");
+    let mut cluster = Cluster::start(layout);
+    let mut routes = cluster.routes().with_answer_timeout(Duration::from_mins(1));
+    routes.create_topic(TOPIC, 3, 3, &[]);
+    let coordinator = cluster.until("a coordinator", |_| routes.coordinator_address("hung", 1).ok());
+    let hung = cluster.nodes.iter().find(|node| node.address() == coordinator).expect("its node").id;
+    let partitions = routes.partitions(TOPIC).expect("the partitions");
+    let partition = partitions.iter().find(|one| one.leader != hung).expect("another leader").index;
+    // The coordinator does not know this producer, so its refusal shows that it was asked.
+    let batch = BatchBuilder::new().attributes(TRANSACTIONAL).producer(7, 0, 0).record(0, None, None).build();
+    let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch));
+    let topic =
+        TopicProduceData::default().with_name(TopicName(TOPIC.into())).with_partition_data(vec![data]);
+    let request = ProduceRequest::default()
+        .with_transactional_id(Some(TransactionalId("hung".into())))
+        .with_acks(-1)
+        .with_topic_data(vec![topic]);
+    let mut leader = routes.leader(TOPIC, partition).expect("a connection");
+    let mut produce =
+        || leader.call(9, &request).expect("a response").responses[0].partition_responses[0].error_code;
+    cluster.until("the coordinator's answer", |_| (produce() == INVALID_PRODUCER_ID_MAPPING).then_some(()));
+    cluster.freeze(hung);
+    // On a slow machine, the next coordinator may answer already.
+    let code = produce();
+    assert!([NOT_ENOUGH_REPLICAS, INVALID_PRODUCER_ID_MAPPING].contains(&code), "{code}");
+    cluster.thaw(hung);
 }

@@ -98,12 +98,28 @@ impl Verifier {
             let (answer, answered) = oneshot::channel();
             self.verifications
                 .push(coordinator, Verification { request: request.clone(), verify_only, answer });
-            let verified = answered.await.unwrap_or(Err(ErrorCode::NetworkException))?;
+            let verified = tokio::select! {
+                biased;
+                answer = answered => answer.unwrap_or(Err(ErrorCode::NetworkException))?,
+                // A hung broker would hold up the request, and its memory, until the request timeout.
+                () = self.replaced(&request.transactional_id, coordinator) => return Err(ErrorCode::CoordinatorNotAvailable),
+            };
             let is_early = |(_, error): &(_, _)| *error == Some(ErrorCode::ConcurrentTransactions);
             if verify_only || !verified.iter().any(is_early) || self.clock.monotonic_ms() >= until_ms {
                 return Ok(verified);
             }
             self.clock.sleep_for(self.retry_ms).await;
+        }
+    }
+
+    /// Waits until this node is fenced, or is no longer the coordinator.
+    async fn replaced(&self, transactional_id: &str, coordinator: NodeId) {
+        loop {
+            let offset = self.metadata.image().offset;
+            if self.coordinator(transactional_id) != Ok(coordinator) {
+                return;
+            }
+            self.metadata.wait_for(offset + 1).await;
         }
     }
 
