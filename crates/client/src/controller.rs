@@ -27,6 +27,15 @@ pub enum ActiveController {
     Remote(Address),
 }
 
+/// What happens to a request in flight when the active controller changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnFailover {
+    /// It is sent to the next controller at once, as the previous one may hang.
+    Resend,
+    /// It still waits for its response, as in Kafka.
+    Wait,
+}
+
 /// Controller of this node, called without a socket.
 pub trait LocalController: Send + Sync {
     /// Handles a request as if it came over the network. Header and length are not encoded.
@@ -139,6 +148,24 @@ impl ControllerChannel {
         R: Request + Clone + Send + 'static,
         R::Response: ControllerAnswer,
     {
+        self.call_with(request, versions, timeout_ms, OnFailover::Resend).await
+    }
+
+    /// Like [`call`](Self::call), with a choice of what happens to a request in flight when the controller changes.
+    ///
+    /// # Errors
+    /// The same as `call`.
+    pub async fn call_with<R>(
+        &self,
+        request: R,
+        versions: RangeInclusive<i16>,
+        timeout_ms: i64,
+        on_failover: OnFailover,
+    ) -> Result<R::Response, ClientError>
+    where
+        R: Request + Clone + Send + 'static,
+        R::Response: ControllerAnswer,
+    {
         let clock = &self.options.clock;
         let deadline_ms = clock.monotonic_ms() + timeout_ms;
         let mut last = ClientError::TimedOut(timeout_ms);
@@ -155,10 +182,9 @@ impl ControllerChannel {
                 ActiveController::Remote(address) => {
                     let peer = self.peer(address);
                     let call = peer.call(request.clone(), versions.clone(), left_ms);
-                    // A hanging controller is given up once another one is known.
                     tokio::select! {
                         answer = call => Some(answer.map(|answered| answered.response)),
-                        () = changed(&mut active, &asked) => continue,
+                        () = changed(&mut active, &asked), if on_failover == OnFailover::Resend => continue,
                     }
                 }
             };

@@ -319,6 +319,32 @@ async fn the_channel_follows_the_controller() {
 }
 
 #[tokio::test]
+async fn a_request_can_wait_for_a_controller_that_has_resigned() {
+    let server = Server::bind().await;
+    let (active, watched) = watch::channel(ActiveController::Remote(server.address()));
+    let channel = Arc::new(ControllerChannel::new(watched, options()));
+    let here: Arc<dyn LocalController> = Arc::new(Local);
+    channel.serve_locally(Arc::downgrade(&here));
+    // The local controller answers with the broker id, the remote one with 5.
+    let mut connection = None;
+    for (on_failover, expected) in [(OnFailover::Wait, 5), (OnFailover::Resend, 1)] {
+        active.send_replace(ActiveController::Remote(server.address()));
+        let channel = Arc::clone(&channel);
+        let call =
+            tokio::spawn(async move { channel.call_with(heartbeat(1), 0..=2, 60_000, on_failover).await });
+        if connection.is_none() {
+            connection = Some(server.accept().await);
+        }
+        let connection = connection.as_mut().unwrap();
+        let (header, _) = connection.request().await;
+        active.send_replace(ActiveController::Local);
+        tokio::task::yield_now().await;
+        connection.answer(&header, &answered(5)).await;
+        assert_eq!(call.await.unwrap().unwrap().error_code, expected, "{on_failover:?}");
+    }
+}
+
+#[tokio::test]
 async fn reconnects_to_a_controller_that_closed_the_connection() {
     let server = Server::bind().await;
     let (_active, watched) = watch::channel(ActiveController::Remote(server.address()));

@@ -20,10 +20,11 @@ use crate::api::metered::Metered;
 use crate::api::response::{Encoded, Running};
 use crate::api::throttle::throttle;
 use crate::node::cluster::client_principal::Principal;
+use crate::node::cluster::forwarding::may_cause_failover;
 use klamm_base::error::ErrorCode;
 use klamm_config::listener::ListenerKind;
 use klamm_protocol::header::RequestHeader;
-use klamm_protocol::messages::{EnvelopeRequest, RemoveRaftVoterRequest, Request as _};
+use klamm_protocol::messages::EnvelopeRequest;
 use klamm_security::acl::Operation;
 
 pub(in crate::api) fn begin(
@@ -74,8 +75,8 @@ async fn answer(context: Context, envelope: EnvelopeRequest) -> Result<Bytes, Er
         throttle(&broker, &connection, metered, (api, version), Some(response));
     }
     // A controller that lost its leadership responds with NOT_CONTROLLER, which is for the broker and not for the
-    // client. But one that has removed its own voter resigns on success, and the repeated request would fail.
-    if metadata.active_epoch() != Some(epoch) && api.key != RemoveRaftVoterRequest::KEY {
+    // client.
+    if metadata.active_epoch() != Some(epoch) && !may_cause_failover(api.key) {
         return Err(ErrorCode::NotController);
     }
     match answered {

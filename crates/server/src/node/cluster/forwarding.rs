@@ -9,9 +9,9 @@ use kafka_protocol::messages::EnvelopeRequest;
 use super::client_principal::Principal;
 use crate::node::BrokerHandles;
 use klamm_base::error::{ApiError, ErrorCode};
-use klamm_client::{ClientError, ControllerAnswer};
+use klamm_client::{ClientError, ControllerAnswer, OnFailover};
 use klamm_protocol::header::{RequestHeader, decode_response_header, encode_request_header};
-use klamm_protocol::messages::{self, Body as _};
+use klamm_protocol::messages::{self, Body as _, RemoveRaftVoterRequest, Request as _};
 
 /// Timeout for finding the controller and for its response (`request.timeout.ms` of Kafka's brokers).
 const TIMEOUT_MS: i64 = 30_000;
@@ -92,11 +92,19 @@ pub(crate) async fn send(
         .with_request_data(data.freeze())
         .with_request_principal(Some(sender.principal.encode()?))
         .with_client_host_address(sender.address());
-    let answer = broker.controller.call(envelope, 0..=0, TIMEOUT_MS).await.map_err(api_error)?;
+    let on_failover = if may_cause_failover(header.api_key) { OnFailover::Wait } else { OnFailover::Resend };
+    let answer =
+        broker.controller.call_with(envelope, 0..=0, TIMEOUT_MS, on_failover).await.map_err(api_error)?;
     match (answer.error_code, answer.response_data) {
         (0, Some(response)) => Ok(response),
         (code, _) => Err(ErrorCode::try_from_code(code).unwrap_or(ErrorCode::UnknownServerError).into()),
     }
+}
+
+/// True if the controller may resign because the request succeeded: it does when its own voter is removed. The failover is then no
+/// reason to repeat the request, which would fail.
+pub(crate) fn may_cause_failover(api_key: i16) -> bool {
+    api_key == RemoveRaftVoterRequest::KEY
 }
 
 fn api_error(error: ClientError) -> ApiError {
