@@ -13,8 +13,12 @@ use integration::report;
 use integration::transactions::{
     PARTITIONS, Progress, TOPIC, WRITERS, Work, seconds, seed, under_transactions,
 };
+use integration::wire::Connection;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{ProduceRequest, TopicName, TransactionalId};
+use kafka_protocol::messages::txn_offset_commit_request::{
+    TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::{GroupId, ProduceRequest, TopicName, TransactionalId, TxnOffsetCommitRequest};
 use klamm::log::batch::{BatchBuilder, TRANSACTIONAL};
 
 /// Response timeout, after which the request is sent again.
@@ -131,5 +135,41 @@ fn a_batch_waits_for_a_hung_coordinator_only_until_it_is_fenced() {
     // On a slow machine, the next coordinator may answer already.
     let code = produce();
     assert!([NOT_ENOUGH_REPLICAS, INVALID_PRODUCER_ID_MAPPING].contains(&code), "{code}");
+    cluster.thaw(hung);
+}
+
+#[test]
+fn an_offset_commit_gets_a_retriable_error_while_the_transaction_coordinator_hangs() {
+    const COORDINATOR_LOAD_IN_PROGRESS: i16 = 14;
+    const INVALID_PRODUCER_ID_MAPPING: i16 = 49;
+    // The request to the coordinator times out long before that node is fenced.
+    let layout = Layout::three(Kind::Klamm, Voters::Fixed)
+        .with("request.timeout.ms", "2000")
+        .with("broker.session.timeout.ms", "600000");
+    let mut cluster = Cluster::start(layout);
+    let routes = cluster.routes();
+    routes.create_topic(TOPIC, 1, 3, &[]);
+    let of_group = cluster.until("a group coordinator", |_| routes.coordinator_address("group", 0).ok());
+    let mut ids = (0..).map(|number| format!("hung-{number}"));
+    let (id, coordinator) = cluster.until("a transaction coordinator on another node", |_| {
+        let id = ids.next()?;
+        let address = routes.coordinator_address(&id, 1).ok()?;
+        (address != of_group).then_some((id, address))
+    });
+    let hung = cluster.nodes.iter().find(|node| node.address() == coordinator).expect("its node").id;
+    let offsets = TxnOffsetCommitRequestTopic::default()
+        .with_name(TopicName(TOPIC.into()))
+        .with_partitions(vec![TxnOffsetCommitRequestPartition::default()]);
+    // The coordinator does not know this producer, so its refusal shows that it was asked.
+    let request = TxnOffsetCommitRequest::default()
+        .with_transactional_id(TransactionalId(id.into()))
+        .with_group_id(GroupId("group".into()))
+        .with_producer_id(7.into())
+        .with_topics(vec![offsets]);
+    let mut group = Connection::open(&of_group).expect("the node serves");
+    let mut commit = || group.call(4, &request).expect("a response").topics[0].partitions[0].error_code;
+    cluster.until("the coordinator's answer", |_| (commit() == INVALID_PRODUCER_ID_MAPPING).then_some(()));
+    cluster.freeze(hung);
+    assert_eq!(commit(), COORDINATOR_LOAD_IN_PROGRESS);
     cluster.thaw(hung);
 }

@@ -101,10 +101,14 @@ async fn commit(
                 let partitions = vec![TopicPartition { topic: CONSUMER_OFFSETS_TOPIC.into(), partition }];
                 let id = text::shared(&request.transactional_id);
                 let refused = transactional::verify(broker, id, producer, partitions, supports).await;
-                if let Some((_, code)) = refused.first() {
-                    return Err(*code);
+                match refused.first() {
+                    None => commit.verified_at = Some(number),
+                    // Not all clients retry after this code (`CoordinatorOperationExceptionHelper`).
+                    Some((_, ErrorCode::NetworkException)) => {
+                        return Err(ErrorCode::CoordinatorLoadInProgress);
+                    }
+                    Some((_, code)) => return Err(*code),
                 }
-                commit.verified_at = Some(number);
             }
             TransactionalCommit::AskCoordinator(_) => return Err(ErrorCode::InvalidTxnState),
         }
