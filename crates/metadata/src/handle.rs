@@ -444,13 +444,18 @@ impl Metadata {
         let _ = self.shared.wait_until_applied(self.image().offset).await;
     }
 
+    /// Waits until the published image meets a condition.
+    pub async fn wait_for_image(&self, wanted: impl Fn(&Image) -> bool) {
+        // The sender lives as long as `self`, so the wait ends by the condition.
+        let _ = self.shared.published.subscribe().wait_for(|_| wanted(&self.shared.image())).await;
+    }
+
     /// Waits until the published image meets a condition; returns false after the timeout.
     pub async fn wait_until(&self, clock: &Clock, timeout_ms: i64, wanted: impl Fn(&Image) -> bool) -> bool {
-        let mut published = self.shared.published.subscribe();
         let timeout = clock.sleep_for(timeout_ms);
         tokio::select! {
             biased;
-            _ = published.wait_for(|_| wanted(&self.shared.image())) => true,
+            () = self.wait_for_image(wanted) => true,
             () = timeout => false,
         }
     }

@@ -92,23 +92,14 @@ impl MarkerSink for AllPartitions {
         let (partition, marker) = (partition.clone(), *marker);
         self.remote.push(leader_id, Remote { partition: partition.clone(), marker, written });
         Ok(Box::pin(async move {
+            let leader_changed = metadata.wait_for_image(|image| leader(image, &partition) != Ok(leader_id));
             tokio::select! {
                 biased;
                 answer = answer => answer.unwrap_or(Err(ErrorCode::NetworkException)),
                 // A hanging broker is given up once another one is the leader.
-                () = leader_changed(&metadata, &partition, leader_id) => Err(ErrorCode::NotLeaderOrFollower),
+                () = leader_changed => Err(ErrorCode::NotLeaderOrFollower),
             }
         }))
-    }
-}
-
-async fn leader_changed(metadata: &Metadata, partition: &TopicPartition, leader_id: NodeId) {
-    loop {
-        let image = metadata.image();
-        if leader(&image, partition) != Ok(leader_id) {
-            return;
-        }
-        metadata.wait_for(image.offset + 1).await;
     }
 }
 

@@ -21,7 +21,7 @@ use klamm_config::BrokerConfig;
 use klamm_coordinator::Decision;
 use klamm_coordinator::transaction::coordinator::TransactionCoordinator;
 use klamm_coordinator::transaction::core::{TransactionCore, TransactionPartitions};
-use klamm_metadata::Metadata;
+use klamm_metadata::{Image, Metadata};
 use klamm_protocol::messages::AddPartitionsToTxnRequest;
 
 /// Versions between brokers.
@@ -84,7 +84,7 @@ impl Verifier {
     ) -> Result<Verified, ErrorCode> {
         let until_ms = self.clock.monotonic_ms() + self.retry_max_ms;
         loop {
-            let coordinator = self.coordinator(&request.transactional_id)?;
+            let coordinator = self.coordinator(&self.metadata.image(), &request.transactional_id)?;
             if coordinator == self.metadata.node_id() {
                 return if verify_only {
                     let id = Arc::clone(&request.transactional_id);
@@ -98,11 +98,13 @@ impl Verifier {
             let (answer, answered) = oneshot::channel();
             self.verifications
                 .push(coordinator, Verification { request: request.clone(), verify_only, answer });
+            let is_replaced =
+                |image: &Image| self.coordinator(image, &request.transactional_id) != Ok(coordinator);
             let verified = tokio::select! {
                 biased;
                 answer = answered => answer.unwrap_or(Err(ErrorCode::NetworkException))?,
                 // A hung broker would hold up the request, and its memory, until the request timeout.
-                () = self.replaced(&request.transactional_id, coordinator) => return Err(ErrorCode::CoordinatorNotAvailable),
+                () = self.metadata.wait_for_image(is_replaced) => return Err(ErrorCode::CoordinatorNotAvailable),
             };
             let is_early = |(_, error): &(_, _)| *error == Some(ErrorCode::ConcurrentTransactions);
             if verify_only || !verified.iter().any(is_early) || self.clock.monotonic_ms() >= until_ms {
@@ -112,19 +114,7 @@ impl Verifier {
         }
     }
 
-    /// Waits until this node is fenced, or is no longer the coordinator.
-    async fn replaced(&self, transactional_id: &str, coordinator: NodeId) {
-        loop {
-            let offset = self.metadata.image().offset;
-            if self.coordinator(transactional_id) != Ok(coordinator) {
-                return;
-            }
-            self.metadata.wait_for(offset + 1).await;
-        }
-    }
-
-    fn coordinator(&self, transactional_id: &str) -> Result<NodeId, ErrorCode> {
-        let image = self.metadata.image();
+    fn coordinator(&self, image: &Image, transactional_id: &str) -> Result<NodeId, ErrorCode> {
         let partition = self.transactions.partition_for(transactional_id);
         let topic = image.topics.get(TRANSACTION_STATE_TOPIC);
         let leader = topic.and_then(|topic| topic.partition(partition)).map(|partition| partition.leader);
@@ -137,9 +127,14 @@ async fn ask(
     peers: &Peers,
     metadata: &Metadata,
     id: NodeId,
-    verifications: Vec<Verification>,
+    mut verifications: Vec<Verification>,
     timeout_ms: i64,
 ) {
+    // A request that nobody awaits could add its partitions to a later transaction.
+    verifications.retain(|verification| !verification.answer.is_closed());
+    if verifications.is_empty() {
+        return;
+    }
     let Some(peer) = peers.to(&metadata.image(), id) else {
         return answer_all(verifications, &Err(ErrorCode::CoordinatorNotAvailable));
     };
