@@ -2,7 +2,7 @@
 
 use klamm_base::platform::memory_limit;
 use klamm_config::{BrokerConfig, ConfigError};
-use klamm_server::net::admission::RequestMemory;
+use klamm_server::net::request_memory::RequestMemory;
 
 const KEY: &str = "klamm.log.write.buffer.bytes";
 const BYTES_MIN: u64 = 48 << 20;

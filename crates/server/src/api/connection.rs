@@ -61,7 +61,7 @@ pub(crate) struct Connection {
     pub(crate) software: OnceLock<(String, String)>,
     /// Dropped with the connection, so that weak references show its end.
     pub(super) alive: Arc<()>,
-    /// Shared with each request that waits for schema validation or for the lab.
+    /// Shared with each request that waits for the lab.
     pub(super) holds: Arc<()>,
     /// Shared with a Produce request until all its batches are in the writer's queue.
     pub(super) queuing: Arc<()>,
@@ -139,7 +139,7 @@ impl Connection {
         self.impersonated.get().is_some()
     }
 
-    /// True while a request waits for schema validation or for the lab. Later ones must not overtake it.
+    /// True while a request waits for the lab. Later ones must not overtake it.
     pub(crate) fn is_held(&self) -> bool {
         Arc::strong_count(&self.holds) > 1
     }

@@ -10,7 +10,6 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-pub use super::request_memory::RequestMemory;
 use crate::api::Connection;
 use crate::quota::Windows;
 use crate::quota::connections::{AddressRates, ConnectionRates, Rates};

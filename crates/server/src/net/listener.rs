@@ -9,8 +9,9 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::admission::{Admission, ConnectionLimits, ConnectionQuota, RequestMemory};
+use super::admission::{Admission, ConnectionLimits, ConnectionQuota};
 use super::connection;
+use super::request_memory::RequestMemory;
 use super::sockets::Sockets;
 use super::tls::ListenerTls;
 use crate::api::{Connection, Listener};

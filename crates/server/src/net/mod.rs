@@ -1,6 +1,6 @@
 //! Network layer for Kafka clients: listeners, connections and framing.
 //!
-//! A listener accepts on its [`sockets`]. [`admission`] limits the connections and the memory of waiting
+//! A listener accepts on its [`sockets`]. [`admission`] limits the connections, and [`request_memory`] the memory of waiting
 //! requests. Each connection is one task ([`connection`]) that reads frames ([`codec`]), starts requests, and
 //! writes the responses in the order of the requests. Before, [`tls`] and [`login`] establish who the client is.
 
@@ -11,6 +11,6 @@ pub mod listener;
 pub mod local;
 pub mod login;
 mod outbox;
-mod request_memory;
+pub mod request_memory;
 pub mod sockets;
 pub mod tls;

@@ -40,8 +40,7 @@ const EPOCH_BUMP_FROM: i16 = 12;
 /// How far a batch has come.
 pub(super) enum Outcome {
     Rejected(Rejection),
-    /// The token keeps the connection from starting another request.
-    AwaitsSchema(Batch, Arc<SchemaValidation>, Arc<()>),
+    AwaitsSchema(Batch, Arc<SchemaValidation>),
     AwaitsTransaction(Batch, Producer, Verification),
     Queued(PendingAppend),
 }
@@ -115,14 +114,16 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Checks a batch, and queues it unless it has to wait.
+    /// Checks a batch, and queues it unless it has to wait. `follows_schema` says that an earlier batch of the request awaits its
+    /// schema, and must not be overtaken.
     pub fn admit(
         &self,
         topic: &Arc<TopicImage>,
         index: i32,
         records: Option<Bytes>,
+        follows_schema: bool,
     ) -> Result<Outcome, Rejection> {
-        let Context { broker, connection, request_bytes, .. } = self.context;
+        let Context { broker, request_bytes, .. } = self.context;
         // The partition is looked up before the records are checked, as in Kafka.
         topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let records = records.filter(|records| !records.is_empty()).ok_or_else(|| {
@@ -146,10 +147,9 @@ impl<'a> Writer<'a> {
         }
         match batch.partition.schema_validation() {
             Some(rules)
-                if connection.is_held()
-                    || !validation::passes_now(broker, &topic.name, &rules, &batch.records) =>
+                if follows_schema || !validation::passes_now(broker, &topic.name, &rules, &batch.records) =>
             {
-                Ok(Outcome::AwaitsSchema(batch, rules, Arc::clone(&connection.holds)))
+                Ok(Outcome::AwaitsSchema(batch, rules))
             }
             _ => self.append_or_await_verification(batch),
         }
@@ -184,7 +184,7 @@ impl<'a> Writer<'a> {
         for (position, (place, mut outcome)) in outcomes.into_iter().enumerate() {
             loop {
                 match outcome {
-                    Outcome::AwaitsSchema(batch, rules, _order) => {
+                    Outcome::AwaitsSchema(batch, rules) => {
                         let checked = Box::pin(validation::check(
                             &self.context.broker,
                             batch.partition.topic(),
@@ -192,11 +192,13 @@ impl<'a> Writer<'a> {
                             &batch.records,
                         ))
                         .await;
-                        let _admitted = self.admitted(batch.records.len()).await;
-                        outcome = checked
-                            .map_err(|error| self.invalid(&batch, error))
-                            .and_then(|()| self.append_or_await_verification(batch))
-                            .unwrap_or_else(Outcome::Rejected);
+                        outcome = match checked {
+                            Ok(()) => {
+                                let _admitted = self.admitted(batch.records.len()).await;
+                                self.append_or_await_verification(batch).unwrap_or_else(Outcome::Rejected)
+                            }
+                            Err(error) => Outcome::Rejected(self.invalid(&batch, error)),
+                        };
                     }
                     Outcome::AwaitsTransaction(batch, producer, verification) => {
                         break waiting.push((position, place, batch, producer, verification));
@@ -218,8 +220,9 @@ impl<'a> Writer<'a> {
         {
             refused.extend(verify(broker, Arc::clone(id), *producer, unverified, self.supports).await);
         }
-        let _admitted =
-            self.admitted(waiting.iter().map(|(_, _, batch, ..)| batch.records.len()).sum()).await;
+        let accepted = waiting.iter().filter(|(_, _, batch, ..)| !refused.contains_key(&batch.key()));
+        let bytes = accepted.map(|(_, _, batch, ..)| batch.records.len()).sum();
+        let _admitted = if bytes > 0 { Some(self.admitted(bytes).await) } else { None };
         let (mut all, mut done) = (Vec::new(), done.into_iter());
         for (position, place, batch, _, verification) in waiting {
             let queued = match refused.get(&batch.key()) {

@@ -100,6 +100,7 @@ fn admit_all(writer: &Writer<'_>, request: ProduceRequest) -> (ProduceResponse, 
     let (image, transaction) = (context.broker.metadata.image(), check_transaction(context, &request));
     let acks = if matches!(request.acks, -1..=1) { Ok(()) } else { Err(ErrorCode::InvalidRequiredAcks) };
     let (mut response, mut outcomes) = (ProduceResponse::default(), Vec::new());
+    let mut follows_schema = false;
     for (position, topic) in request.topic_data.into_iter().enumerate() {
         let named = if has_ids { TopicRef::Id(topic.topic_id) } else { TopicRef::Name(&topic.name) };
         // The errors have Kafka's precedence, except that it reports an unknown partition before invalid acks.
@@ -116,7 +117,8 @@ fn admit_all(writer: &Writer<'_>, request: ProduceRequest) -> (ProduceResponse, 
         outcomes.extend(topic.partition_data.into_iter().map(|data| {
             let admitted = found
                 .map_err(Rejection::from)
-                .and_then(|found| writer.admit(found, data.index, data.records));
+                .and_then(|found| writer.admit(found, data.index, data.records, follows_schema));
+            follows_schema |= matches!(admitted, Ok(Outcome::AwaitsSchema(..)));
             ((position, data.index), admitted.unwrap_or_else(Outcome::Rejected))
         }));
     }
