@@ -27,15 +27,6 @@ pub enum ActiveController {
     Remote(Address),
 }
 
-/// What happens to a request in flight when the active controller changes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OnFailover {
-    /// It is sent to the next controller at once, as the previous one may hang.
-    Resend,
-    /// It still waits for its response, as in Kafka.
-    Wait,
-}
-
 /// Controller of this node, called without a socket.
 pub trait LocalController: Send + Sync {
     /// Handles a request as if it came over the network. Header and length are not encoded.
@@ -148,19 +139,19 @@ impl ControllerChannel {
         R: Request + Clone + Send + 'static,
         R::Response: ControllerAnswer,
     {
-        self.call_with(request, versions, timeout_ms, OnFailover::Resend).await
+        self.call_with_grace(request, versions, timeout_ms, 0).await
     }
 
-    /// Like [`call`](Self::call), with a choice of what happens to a request in flight when the controller changes.
+    /// Like [`call`](Self::call), but after a failover the previous controller still has `grace_ms` to respond.
     ///
     /// # Errors
     /// The same as `call`.
-    pub async fn call_with<R>(
+    pub async fn call_with_grace<R>(
         &self,
         request: R,
         versions: RangeInclusive<i16>,
         timeout_ms: i64,
-        on_failover: OnFailover,
+        grace_ms: i64,
     ) -> Result<R::Response, ClientError>
     where
         R: Request + Clone + Send + 'static,
@@ -182,9 +173,16 @@ impl ControllerChannel {
                 ActiveController::Remote(address) => {
                     let peer = self.peer(address);
                     let call = peer.call(request.clone(), versions.clone(), left_ms);
+                    // A hanging controller is given up once another one is known.
+                    let given_up = async {
+                        changed(&mut active, &asked).await;
+                        if grace_ms > 0 {
+                            clock.sleep_for(grace_ms).await;
+                        }
+                    };
                     tokio::select! {
                         answer = call => Some(answer.map(|answered| answered.response)),
-                        () = changed(&mut active, &asked), if on_failover == OnFailover::Resend => continue,
+                        () = given_up => continue,
                     }
                 }
             };

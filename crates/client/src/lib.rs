@@ -50,7 +50,7 @@ use kafka_protocol::protocol::StrBytes;
 
 pub use connection::is_refused;
 pub use controller::ControllerAnswer;
-pub use controller::{ActiveController, ControllerChannel, LocalController, OnFailover};
+pub use controller::{ActiveController, ControllerChannel, LocalController};
 pub use outbox::Outbox;
 pub use peer::{Peer, PeerOptions, Traffic};
 pub use versions::versions_request;

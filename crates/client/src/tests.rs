@@ -319,28 +319,24 @@ async fn the_channel_follows_the_controller() {
 }
 
 #[tokio::test]
-async fn a_request_can_wait_for_a_controller_that_has_resigned() {
-    let server = Server::bind().await;
-    let (active, watched) = watch::channel(ActiveController::Remote(server.address()));
-    let channel = Arc::new(ControllerChannel::new(watched, options()));
-    let here: Arc<dyn LocalController> = Arc::new(Local);
-    channel.serve_locally(Arc::downgrade(&here));
+async fn a_previous_controller_may_respond_within_the_grace_period() {
     // The local controller answers with the broker id, the remote one with 5.
-    let mut connection = None;
-    for (on_failover, expected) in [(OnFailover::Wait, 5), (OnFailover::Resend, 1)] {
-        active.send_replace(ActiveController::Remote(server.address()));
-        let channel = Arc::clone(&channel);
+    for (grace_ms, delay_ms, expected) in [(0, 0, 1), (100, 99, 5), (100, 100, 1)] {
+        let (server, clock) = (Server::bind().await, Clock::virtual_at(0));
+        let (active, watched) = watch::channel(ActiveController::Remote(server.address()));
+        let channel = ControllerChannel::new(watched, PeerOptions { clock: clock.clone(), ..options() });
+        let here: Arc<dyn LocalController> = Arc::new(Local);
+        channel.serve_locally(Arc::downgrade(&here));
         let call =
-            tokio::spawn(async move { channel.call_with(heartbeat(1), 0..=2, 60_000, on_failover).await });
-        if connection.is_none() {
-            connection = Some(server.accept().await);
-        }
-        let connection = connection.as_mut().unwrap();
+            tokio::spawn(async move { channel.call_with_grace(heartbeat(1), 0..=2, 60_000, grace_ms).await });
+        let mut connection = server.accept().await;
         let (header, _) = connection.request().await;
         active.send_replace(ActiveController::Local);
         tokio::task::yield_now().await;
+        clock.advance(delay_ms);
+        tokio::task::yield_now().await;
         connection.answer(&header, &answered(5)).await;
-        assert_eq!(call.await.unwrap().unwrap().error_code, expected, "{on_failover:?}");
+        assert_eq!(call.await.unwrap().unwrap().error_code, expected, "{delay_ms} of {grace_ms} ms");
     }
 }
 

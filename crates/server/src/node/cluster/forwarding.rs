@@ -9,12 +9,14 @@ use kafka_protocol::messages::EnvelopeRequest;
 use super::client_principal::Principal;
 use crate::node::BrokerHandles;
 use klamm_base::error::{ApiError, ErrorCode};
-use klamm_client::{ClientError, ControllerAnswer, OnFailover};
+use klamm_client::{ClientError, ControllerAnswer};
 use klamm_protocol::header::{RequestHeader, decode_response_header, encode_request_header};
 use klamm_protocol::messages::{self, Body as _, RemoveRaftVoterRequest, Request as _};
 
 /// Timeout for finding the controller and for its response (`request.timeout.ms` of Kafka's brokers).
 const TIMEOUT_MS: i64 = 30_000;
+/// Time for which the response of a controller that has resigned is awaited. News of the election can overtake it.
+const RESIGNED_MS: i64 = 5_000;
 
 /// Sender of a forwarded request. The controller checks what it may do.
 pub(crate) struct Sender {
@@ -92,9 +94,9 @@ pub(crate) async fn send(
         .with_request_data(data.freeze())
         .with_request_principal(Some(sender.principal.encode()?))
         .with_client_host_address(sender.address());
-    let on_failover = if may_cause_failover(header.api_key) { OnFailover::Wait } else { OnFailover::Resend };
+    let grace_ms = if may_cause_failover(header.api_key) { RESIGNED_MS } else { 0 };
     let answer =
-        broker.controller.call_with(envelope, 0..=0, TIMEOUT_MS, on_failover).await.map_err(api_error)?;
+        broker.controller.call_with_grace(envelope, 0..=0, TIMEOUT_MS, grace_ms).await.map_err(api_error)?;
     match (answer.error_code, answer.response_data) {
         (0, Some(response)) => Ok(response),
         (code, _) => Err(ErrorCode::try_from_code(code).unwrap_or(ErrorCode::UnknownServerError).into()),
