@@ -15,6 +15,7 @@ mod cluster_join;
 mod cluster_metrics;
 mod cluster_recovery;
 mod cluster_restarts;
+mod cluster_schemas;
 mod cluster_shares;
 mod cluster_tools;
 mod cluster_torture;

@@ -9,8 +9,10 @@ use crate::node::BrokerHandles;
 use klamm_base::error::ErrorCode;
 use klamm_config::schemas::SchemaValidation;
 use klamm_log::AppendError;
+use klamm_metadata::image::NO_LEADER;
 use klamm_protocol::batch::{BatchError, BatchView, RecordRef, Records};
-use klamm_registry::{Part, Registry, Strategy, Validation, Violation};
+use klamm_registry::{Part, Registry, Strategy, TOPIC, Validation, Violation};
+use klamm_registry_server::Unavailable;
 
 /// Maximum wait for this node's copy of the registry, well below the clients' request timeout.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -18,6 +20,10 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 const BATCH_TIME: Duration = Duration::from_secs(2);
 /// Number of invalid records that a response names.
 const ERRORS_MAX: usize = 100;
+
+/// Result of catching up with `_schemas`. The batches of a request share it, so that the request waits at most once.
+#[derive(Default)]
+pub(in crate::api) struct CatchUp(Option<Result<Arc<Registry>, Unavailable>>);
 
 /// True if the batch is valid and that is cheap to see: no schema is parsed, and nothing is awaited. Otherwise
 /// [`check`] decides.
@@ -43,6 +49,7 @@ pub(in crate::api) async fn check(
     topic: &Arc<str>,
     validation: &Arc<SchemaValidation>,
     batch: &Bytes,
+    catch_up: &mut CatchUp,
 ) -> Result<(), AppendError> {
     let unavailable = |is_temporary, reason: &dyn std::fmt::Display| {
         let code = if is_temporary { ErrorCode::LeaderNotAvailable } else { ErrorCode::InvalidRecord };
@@ -65,8 +72,20 @@ pub(in crate::api) async fn check(
     {
         return checked;
     }
-    let registry = server.caught_up(CATCH_UP_TIMEOUT).await;
+    let registry = if let Some(earlier) = &catch_up.0 {
+        earlier.clone()
+    } else if is_offline(broker) {
+        // Waiting would keep the request's memory from the producers of other topics.
+        return Err(unavailable(true, &format_args!("topic {TOPIC} has no leader.")));
+    } else {
+        catch_up.0.insert(server.caught_up(CATCH_UP_TIMEOUT).await).clone()
+    };
     against(registry.map_err(|error| unavailable(error.is_temporary, &error))?).await?.0
+}
+
+fn is_offline(broker: &BrokerHandles) -> bool {
+    let image = broker.metadata.image();
+    image.topics.get(TOPIC).and_then(|topic| topic.partition(0)).is_some_and(|one| one.leader == NO_LEADER)
 }
 
 /// Whether a newer state of the registry could change a result.

@@ -181,6 +181,7 @@ impl<'a> Writer<'a> {
         transactional_id: Option<&Arc<str>>,
     ) -> Vec<(Place, Result<PendingAppend, Rejection>)> {
         let (mut done, mut waiting) = (Vec::with_capacity(outcomes.len()), Vec::new());
+        let mut catch_up = validation::CatchUp::default();
         for (position, (place, mut outcome)) in outcomes.into_iter().enumerate() {
             loop {
                 match outcome {
@@ -190,6 +191,7 @@ impl<'a> Writer<'a> {
                             batch.partition.topic(),
                             &rules,
                             &batch.records,
+                            &mut catch_up,
                         ))
                         .await;
                         outcome = match checked {
