@@ -20,11 +20,12 @@ use crate::api::metered::Metered;
 use crate::api::response::{Encoded, Running};
 use crate::api::throttle::throttle;
 use crate::node::cluster::client_principal::Principal;
-use crate::node::cluster::forwarding::may_cause_failover;
 use klamm_base::error::ErrorCode;
 use klamm_config::listener::ListenerKind;
-use klamm_protocol::header::RequestHeader;
-use klamm_protocol::messages::EnvelopeRequest;
+use klamm_protocol::header::{RequestHeader, decode_response_header};
+use klamm_protocol::messages::{
+    Body as _, EnvelopeRequest, RemoveRaftVoterRequest, RemoveRaftVoterResponse, Request as _,
+};
 use klamm_security::acl::Operation;
 
 pub(in crate::api) fn begin(
@@ -74,18 +75,35 @@ async fn answer(context: Context, envelope: EnvelopeRequest) -> Result<Bytes, Er
         // The broker that the client is connected to throttles it.
         throttle(&broker, &connection, metered, (api, version), Some(response));
     }
-    // A controller that lost its leadership responds with NOT_CONTROLLER, which is for the broker and not for the
-    // client.
-    if metadata.active_epoch() != Some(epoch) && !may_cause_failover(api.key) {
+    let frame = match answered {
+        Ok(Some(response)) => response.translated(api.key, sent_version).and_then(Encoded::into_frame).ok(),
+        Ok(None) | Err(_) => None,
+    };
+    let removal = frame.clone().and_then(|frame| removal_code(api.key, sent_version, frame));
+    if is_for_next_controller(metadata.active_epoch() != Some(epoch), removal) {
         return Err(ErrorCode::NotController);
     }
-    match answered {
-        Ok(Some(response)) => response
-            .translated(api.key, sent_version)
-            .and_then(Encoded::into_frame)
-            .map_err(|_| ErrorCode::UnknownServerError),
-        Ok(None) | Err(_) => Err(ErrorCode::UnknownServerError),
+    frame.ok_or(ErrorCode::UnknownServerError)
+}
+
+/// True if the broker has to send the request to the next controller, instead of passing on the response.
+fn is_for_next_controller(is_deposed: bool, removal_code: Option<i16>) -> bool {
+    match removal_code {
+        // A controller that has removed its own voter resigns, and the repeated request would fail.
+        Some(0) => false,
+        // The quorum responds to this request itself, and knows of an election before the controller does.
+        Some(code) if code == ErrorCode::NotLeaderOrFollower.code() => true,
+        Some(_) | None => is_deposed,
     }
+}
+
+/// Returns the error code of a response to RemoveRaftVoter.
+fn removal_code(api_key: i16, version: i16, mut response: Bytes) -> Option<i16> {
+    if api_key != RemoveRaftVoterRequest::KEY {
+        return None;
+    }
+    decode_response_header(&mut response, api_key, version).ok()?;
+    RemoveRaftVoterResponse::decode(&mut response, version).ok().map(|body| body.error_code)
 }
 
 /// Polls a request and measures the processing time.
@@ -112,6 +130,23 @@ mod tests {
     #![expect(clippy::unwrap_used, reason = "a test")]
 
     use super::*;
+
+    #[test]
+    fn a_removal_goes_to_the_next_controller_unless_it_succeeded() {
+        let (create_topics, remove_voter, not_leader, not_found) = (19, 81, 6, 127);
+        for (api_key, code, while_active, once_deposed) in [
+            (remove_voter, 0, false, false),
+            (remove_voter, not_leader, true, true),
+            (remove_voter, not_found, false, true),
+            (create_topics, 0, false, true),
+        ] {
+            // Header, throttle time, error code, no message, no tags.
+            let response = Bytes::from(vec![0, 0, 0, 1, 0, 0, 0, 0, 0, 0, code, 0, 0]);
+            let removal = removal_code(api_key, 0, response);
+            let repeats = [false, true].map(|is_deposed| is_for_next_controller(is_deposed, removal));
+            assert_eq!(repeats, [while_active, once_deposed], "API {api_key}, code {code}");
+        }
+    }
 
     #[test]
     fn addresses_have_four_or_sixteen_bytes() {

@@ -94,19 +94,14 @@ pub(crate) async fn send(
         .with_request_data(data.freeze())
         .with_request_principal(Some(sender.principal.encode()?))
         .with_client_host_address(sender.address());
-    let grace_ms = if may_cause_failover(header.api_key) { RESIGNED_MS } else { 0 };
+    // A controller resigns once it has removed its own voter, and the repeated request would fail.
+    let grace_ms = if header.api_key == RemoveRaftVoterRequest::KEY { RESIGNED_MS } else { 0 };
     let answer =
         broker.controller.call_with_grace(envelope, 0..=0, TIMEOUT_MS, grace_ms).await.map_err(api_error)?;
     match (answer.error_code, answer.response_data) {
         (0, Some(response)) => Ok(response),
         (code, _) => Err(ErrorCode::try_from_code(code).unwrap_or(ErrorCode::UnknownServerError).into()),
     }
-}
-
-/// True if the controller may resign because the request succeeded: it does when its own voter is removed. The failover is then no
-/// reason to repeat the request, which would fail.
-pub(crate) fn may_cause_failover(api_key: i16) -> bool {
-    api_key == RemoveRaftVoterRequest::KEY
 }
 
 fn api_error(error: ClientError) -> ApiError {
