@@ -215,8 +215,7 @@ impl Program {
     /// If the program is not running.
     pub fn signal(&self, name: &str) {
         let Some(child) = &self.child else { panic!("{} is not running", self.name) };
-        // The shell's built-in `kill`, as small systems have no such program. Fails only if the process has exited.
-        let _ = Command::new("sh").arg("-c").arg(format!("kill -{name} {}", child.id())).status();
+        crate::signal(name, child.id());
     }
 
     /// Sends SIGTERM and waits for the exit.

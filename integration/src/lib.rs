@@ -22,7 +22,7 @@ pub mod words;
 use std::io::{self, Write as _};
 
 pub use clients::{Client, RunningProducer, SCENARIOS};
-pub use process::{Exit, Klamm, Target, binary, until};
+pub use process::{Exit, Klamm, Target, binary, signal, until};
 pub use tools::{Output, Tools};
 
 /// Prints a line to stderr directly, as the test runner hides the output of passing tests.

@@ -13,6 +13,29 @@ use tempfile::TempDir;
 /// Time limit for a broker to start or to stop. Generous, as debug builds run beside other tests.
 const PATIENCE: Duration = Duration::from_secs(120);
 
+/// Sends a signal, such as `TERM`. After `STOP`, waits until the process has stopped. Returns false if there is no such
+/// process.
+///
+/// # Panics
+/// If the process does not stop in time.
+#[expect(clippy::must_use_candidate, reason = "a process that has exited needs no signal")]
+pub fn signal(name: &str, pid: u32) -> bool {
+    // The shell's built-in `kill`, as small systems have no such program.
+    let sent = Command::new("sh").arg("-c").arg(format!("kill -{name} {pid}")).stderr(Stdio::null()).status();
+    let is_sent = sent.is_ok_and(|status| status.success());
+    if is_sent && name == "STOP" {
+        // One thread receives the signal and stops the others. They serve requests until it is scheduled.
+        until("a process to stop after SIGSTOP", PATIENCE, || (!is_active(pid)).then_some(()));
+    }
+    is_sent
+}
+
+/// True unless the process is stopped or has exited.
+fn is_active(pid: u32) -> bool {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    stat.rsplit_once(") ").is_some_and(|(_, state)| !state.starts_with(['T', 'Z']))
+}
+
 /// Path of the klamm binary under test: `KLAMM_BIN`, or the binary beside the test executables.
 ///
 /// # Panics
@@ -184,9 +207,7 @@ impl Klamm {
     /// # Panics
     /// If it does not exit in time.
     pub fn terminate(&mut self) -> ExitStatus {
-        // The shell's built-in `kill`, as small systems have no such program.
-        let sent = Command::new("sh").arg("-c").arg(format!("kill -TERM {}", self.pid())).status();
-        assert!(sent.is_ok_and(|status| status.success()), "cannot send SIGTERM");
+        assert!(signal("TERM", self.pid()), "cannot send SIGTERM");
         until("klamm to stop after SIGTERM", PATIENCE, || self.child.try_wait().ok().flatten())
     }
 

@@ -293,9 +293,7 @@ impl Node {
     /// If it is not running.
     pub fn signal(&self, name: &str) {
         let Some(child) = &self.child else { panic!("node {} is not running", self.id) };
-        // The shell's built-in `kill`, as small systems have no such program.
-        let sent = Command::new("sh").arg("-c").arg(format!("kill -{name} {}", child.id())).status();
-        assert!(sent.is_ok_and(|status| status.success()), "cannot send SIG{name} to node {}", self.id);
+        assert!(crate::signal(name, child.id()), "cannot send SIG{name} to node {}", self.id);
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use integration::cluster::client::Routes;
 use integration::ports::free_ports;
-use integration::{Klamm, binary, until};
+use integration::{Klamm, binary, signal, until};
 use tempfile::TempDir;
 
 const PATIENCE: Duration = Duration::from_secs(90);
@@ -93,16 +93,13 @@ impl LocalCluster {
 impl Drop for LocalCluster {
     fn drop(&mut self) {
         if self.child.try_wait().is_ok_and(|ended| ended.is_none()) {
-            self.nodes().into_iter().for_each(|id| signal("KILL", id));
+            for pid in self.nodes() {
+                signal("KILL", pid);
+            }
         }
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
-}
-
-fn signal(name: &str, pid: u32) {
-    // The shell's built-in `kill`, as small systems have no such program.
-    let _ = Command::new("sh").arg("-c").arg(format!("kill -{name} {pid}")).status();
 }
 
 #[test]

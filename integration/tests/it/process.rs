@@ -14,7 +14,7 @@ use integration::cluster::client::Routes;
 use integration::load::{Identity, Shape, produce};
 use integration::ports::free_port;
 use integration::wire::Connection;
-use integration::{binary, http, until};
+use integration::{binary, http, signal, until};
 use tempfile::TempDir;
 
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -81,12 +81,6 @@ impl Drop for Process {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
-}
-
-fn signal(name: &str, pid: u32) {
-    // The shell's built-in `kill`, as small systems have no such program.
-    let sent = Command::new("sh").arg("-c").arg(format!("kill -{name} {pid}")).stderr(Stdio::null()).status();
-    assert!(sent.is_ok());
 }
 
 /// Creates a topic and produces to it.
