@@ -49,6 +49,13 @@ impl History {
         self.samples.iter().copied().collect()
     }
 
+    /// Returns unknown lags for the groups that could not be read. With these, they keep their history.
+    pub fn gaps(&self, is_unread: impl Fn(&str) -> bool) -> Lags {
+        let unknown = |series: &Series| series.keys().map(|topic| (Arc::clone(topic), None)).collect();
+        let unread = self.lags.iter().filter(|(group, _)| is_unread(group));
+        unread.map(|(group, series)| (Arc::clone(group), unknown(series))).collect()
+    }
+
     /// Adds the lags of all groups. Groups and topics that are missing lose their history.
     pub fn add_lags(&mut self, at_ms: TimestampMs, lags: Lags) {
         if self.lag_times.back().is_some_and(|last_ms| *last_ms >= at_ms) {
@@ -134,6 +141,18 @@ mod tests {
         assert_eq!(history.lag("g", |topic| topic == "a"), [(0, 1), (15_000, 2), (30_000, 3)]);
         assert_eq!(history.lag("g", |_| false), []);
         assert_eq!(total(&lags("g", &[("a", Some(2)), ("b", None)])), None);
+    }
+
+    #[test]
+    fn only_an_unread_group_keeps_its_history_while_it_is_missing() {
+        let both =
+            |lag| ["unread", "deleted"].into_iter().flat_map(|group| lags(group, &[("t", lag)])).collect();
+        let mut history = History::default();
+        history.add_lags(0, both(Some(1)));
+        history.add_lags(15_000, history.gaps(|group| group == "unread"));
+        history.add_lags(30_000, both(Some(3)));
+        assert_eq!(history.lag("unread", |_| true), [(0, 1), (30_000, 3)]);
+        assert_eq!(history.lag("deleted", |_| true), [(30_000, 3)]);
     }
 
     #[test]

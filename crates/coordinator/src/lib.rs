@@ -374,6 +374,17 @@ impl<C: Persistent> Coordinator<C> {
         self.state.lock().partitions.contains_key(&partition)
     }
 
+    /// Partitions that this broker leads and that have state.
+    pub fn partitions_with_state(&self) -> Vec<i32> {
+        let state = self.state.lock();
+        state
+            .partitions
+            .iter()
+            .filter(|(_, leading)| leading.runtime.is_some())
+            .map(|(index, _)| *index)
+            .collect()
+    }
+
     /// Load times of partitions.
     pub fn load_times(&self) -> &RecentTimes {
         &self.load_times

@@ -150,3 +150,45 @@ fn metrics_are_served_while_another_node_hangs() {
     cluster.thaw(other);
     cluster.until("the groups again", |cluster| has_groups(cluster).then_some(()));
 }
+
+#[test]
+fn a_stalled_coordinator_partition_hides_only_its_own_groups() {
+    // The paused follower stays in the ISR, so nothing more is committed.
+    let forever = "600000";
+    let layout = Layout::three(Kind::Klamm, Voters::Fixed)
+        .with("broker.session.timeout.ms", forever)
+        .with("replica.lag.time.max.ms", forever)
+        .with("offsets.topic.num.partitions", "4");
+    let mut cluster = Cluster::start(layout);
+    let routes = cluster.routes();
+    routes.create_topic("any", 1, 3, &[]);
+    // A letter's hash code is its code point, so these are in the partitions 0 to 3.
+    let groups = ["d", "e", "f", "g"];
+    for group in groups {
+        cluster.until("a commit", |_| {
+            commit(&mut routes.coordinator(group).ok()?, group, "any", COMMITTED).ok().filter(|done| *done)
+        });
+    }
+    cluster.await_in_sync("__consumer_offsets");
+    let partitions = routes.partitions("__consumer_offsets").expect("the topic");
+    let led_by = |id| Vec::from_iter(partitions.iter().filter(|one| one.leader == id).map(|one| one.index));
+    let node = (1..=3).find(|id| led_by(*id).len() > 1).expect("a node that leads two of four");
+    let [stalled, idle] = [0, 1].map(|at| groups[usize::try_from(led_by(node)[at]).expect("an index")]);
+    let reported = |cluster: &Cluster| {
+        let lines = scrape(cluster, node);
+        let offset = |group| format!("kafka_consumergroup_current_offset{{consumergroup=\"{group}\"");
+        [&offset(stalled), &offset(idle), GROUPS]
+            .map(|start| lines.iter().any(|line| line.starts_with(start)))
+    };
+
+    let controller = cluster.controller();
+    let follower = (1..=3).find(|id| ![node, controller].contains(id)).expect("a third node");
+    let mut coordinator = routes.coordinator(stalled).expect("a connection");
+    cluster.freeze(follower);
+    assert!(!commit(&mut coordinator, stalled, "any", COMMITTED + 1).unwrap_or(false));
+    // The number of groups would be too low.
+    cluster
+        .until("the idle group alone", |cluster| (reported(cluster) == [false, true, false]).then_some(()));
+    cluster.thaw(follower);
+    cluster.until("all groups", |cluster| (reported(cluster) == [true; 3]).then_some(()));
+}

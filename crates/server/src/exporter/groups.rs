@@ -14,14 +14,15 @@ use klamm_metadata::Image;
 /// Responses of the coordinators on this broker.
 pub(super) struct Groups {
     survey: Survey,
-    counts: GroupCounts,
+    /// `None` if a partition is loading or stalled, as the totals would be too low.
+    counts: Option<GroupCounts>,
 }
 
-/// Asks the coordinators; `None` if one did not respond or is still loading.
-pub(super) async fn ask(broker: &BrokerHandles) -> Option<Groups> {
+/// Asks the coordinators.
+pub(super) async fn ask(broker: &BrokerHandles) -> Groups {
     let (survey, counts) =
         tokio::join!(lag::survey(broker), timeout(COORDINATOR_TIMEOUT, broker.groups.counts()));
-    Some(Groups { survey: survey?, counts: counts.ok()? })
+    Groups { counts: counts.ok().filter(|_| survey.lists_all_groups()), survey }
 }
 
 impl Groups {
@@ -44,7 +45,7 @@ impl Groups {
     }
 
     fn put_counts(&self, sheet: &Sheet) {
-        let GroupCounts { classic, consumer, share, streams, offsets } = &self.counts;
+        let Some(GroupCounts { classic, consumer, share, streams, offsets }) = &self.counts else { return };
         // Each state has a metric of its own, and a label of the metric of Kafka 4.4.
         for (metric, state, number) in [
             (&table::NUM_GROUPS_STABLE, "Stable", classic.stable),

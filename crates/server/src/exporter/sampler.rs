@@ -4,21 +4,24 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout};
+use futures_util::{StreamExt as _, stream};
+use tokio::time::{Instant, sleep};
 use tokio_util::task::TaskTracker;
 
 use crate::node::end_offsets::end_offsets;
-use crate::node::lag::{self, Committed, LEADER_TIMEOUT_MS, committed, records_behind};
+use crate::node::lag::{self, Committed, LEADER_TIMEOUT_MS, Survey, records_behind};
 use crate::node::{BrokerHandles, share_offsets};
 use klamm_activity::history::{self, Lags};
 use klamm_activity::traffic::per_second;
 use klamm_activity::{SAMPLE_INTERVAL_MS, Sample};
 use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::types::{Offset, TimestampMs, TopicPartition};
-use klamm_coordinator::group::any_group::GroupFilter;
+use klamm_metadata::Image;
 
-/// Time for measuring the lag, which ends before the next sample.
-const LAG_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time for reading the committed offsets, and then again for the share groups. Both end before the next sample.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
+/// Number of share groups that are read at once.
+const CONCURRENT_SHARE_GROUPS: usize = 64;
 /// Pause between two measurements of the lag for each committed offset, and for each request to a coordinator. Both are
 /// more than a hundred times the processing time.
 const OFFSET_PAUSE_MS: usize = 1;
@@ -65,49 +68,67 @@ impl Sampler {
             std::array::from_fn(|at| per_second(totals[at] - self.totals[at], now_ms - self.sampled_ms));
         (self.totals, self.sampled_ms) = (totals, now_ms);
         if now_ms >= self.lag_due_ms {
-            let mut pause_ms = 0;
-            let lags = timeout(LAG_TIMEOUT, lags(broker, &mut pause_ms)).await.ok().flatten();
-            self.lag_due_ms = now_ms + super::count(pause_ms);
-            self.lag = lags.as_ref().and_then(history::total);
-            if let Some(lags) = lags {
-                broker.activity.history.lock().add_lags(at_ms, lags);
-            }
+            self.sample_lag(broker, at_ms, now_ms).await;
         }
         let sample =
             Sample { at_ms, records_in_per_second, bytes_in_per_second, bytes_out_per_second, lag: self.lag };
         broker.activity.history.lock().add_sample(sample);
+    }
+
+    async fn sample_lag(&mut self, broker: &BrokerHandles, at_ms: TimestampMs, now_ms: MonotonicMs) {
+        let image = broker.metadata.image();
+        let survey = Survey::of(&broker.groups, &image, Instant::now() + READ_TIMEOUT).await;
+        let mut positions = committed_positions(&survey, &image);
+        let (shared, silent) = read_share_groups(broker, &survey).await;
+        let pause_ms =
+            (survey.listed.len() + shared.len()) * REQUEST_PAUSE_MS + positions.len() * OFFSET_PAUSE_MS;
+        self.lag_due_ms = now_ms + super::count(pause_ms);
+        positions.extend(shared);
+        let mut lags = lags(broker, positions).await;
+        self.lag = history::total(&lags).filter(|_| survey.has_all_offsets() && silent.is_empty());
+        let mut history = broker.activity.history.lock();
+        lags.extend(
+            history.gaps(|group_id| silent.contains(group_id) || survey.misses(&broker.groups, group_id)),
+        );
+        history.add_lags(at_ms, lags);
     }
 }
 
 /// Position of a group in a partition; `None` if it could not be read.
 type Position = (Arc<str>, TopicPartition, Option<Offset>);
 
-/// Lags of the groups that this node coordinates; `None` if a coordinator does not respond. Adds the cost to `pause_ms`.
-async fn lags(broker: &BrokerHandles, pause_ms: &mut usize) -> Option<Lags> {
-    let listed = broker.groups.list(GroupFilter::default()).await.ok()?;
-    *pause_ms += listed.len() * REQUEST_PAUSE_MS;
-    let (shared, others): (Vec<_>, Vec<_>) =
-        listed.into_iter().partition(|group| group.group_type == "share");
-    let image = broker.metadata.image();
-    let mut positions = Vec::<Position>::new();
-    let fetched = committed(&broker.groups, Arc::clone(&image), &others, Instant::now() + LAG_TIMEOUT).await;
-    if fetched.len() < others.len() {
-        return None;
-    }
-    for Committed { group_id, topics, .. } in fetched {
+fn committed_positions(survey: &Survey, image: &Image) -> Vec<Position> {
+    let mut positions = Vec::new();
+    for Committed { group_id, topics, .. } in &survey.committed {
         for topic in topics {
             let known = image.topics.get(&topic.topic);
             let exists = |partition| known.is_some_and(|known| known.partition(partition).is_some());
             for one in topic.partitions.iter().filter(|one| one.offset >= 0 && exists(one.partition)) {
                 let of = TopicPartition { topic: Arc::clone(&topic.topic), partition: one.partition };
-                positions.push((Arc::clone(&group_id), of, Some(one.offset)));
+                positions.push((Arc::clone(group_id), of, Some(one.offset)));
             }
         }
     }
-    *pause_ms += positions.len() * OFFSET_PAUSE_MS;
-    for group in shared {
-        positions.extend(share_positions(broker, &group.group_id, pause_ms).await?);
+    positions
+}
+
+/// Returns the positions of the share groups, and the groups whose coordinators did not respond in time.
+async fn read_share_groups(broker: &BrokerHandles, survey: &Survey) -> (Vec<Position>, BTreeSet<Arc<str>>) {
+    let shared = survey.listed.iter().filter(|group| group.group_type == "share");
+    let mut silent: BTreeSet<_> = shared.map(|group| Arc::clone(&group.group_id)).collect();
+    let asked = stream::iter(silent.clone())
+        .map(|group_id| async move { Some((share_positions(broker, &group_id).await?, group_id)) });
+    let responses: Vec<_> =
+        asked.buffer_unordered(CONCURRENT_SHARE_GROUPS).take_until(sleep(READ_TIMEOUT)).collect().await;
+    let mut positions = Vec::new();
+    for (of_group, group_id) in responses.into_iter().flatten() {
+        silent.remove(&group_id);
+        positions.extend(of_group);
     }
+    (positions, silent)
+}
+
+async fn lags(broker: &BrokerHandles, positions: Vec<Position>) -> Lags {
     let read: BTreeSet<_> = positions.iter().map(|(_, of, _)| of.clone()).collect();
     let ends = end_offsets(broker, read.into_iter().collect(), LEADER_TIMEOUT_MS).await;
     let mut lags = Lags::new();
@@ -117,20 +138,15 @@ async fn lags(broker: &BrokerHandles, pause_ms: &mut usize) -> Option<Lags> {
         let sum = lags.entry(group_id).or_default().entry(of.topic).or_insert(Some(0));
         *sum = sum.zip(behind).map(|(sum, behind)| sum.saturating_add(behind));
     }
-    Some(lags)
+    lags
 }
 
-async fn share_positions(
-    broker: &BrokerHandles,
-    group_id: &Arc<str>,
-    pause_ms: &mut usize,
-) -> Option<Vec<Position>> {
+async fn share_positions(broker: &BrokerHandles, group_id: &Arc<str>) -> Option<Vec<Position>> {
     let initialized = share_offsets::initialized(broker, group_id).await.ok()?;
     let mut all = Vec::new();
     for (id, indexes) in initialized {
         all.extend(indexes.into_iter().map(|index| (id, index)));
     }
-    *pause_ms += all.len() * REQUEST_PAUSE_MS;
     let summaries = share_offsets::summaries(broker, group_id, all.clone()).await;
     let image = broker.metadata.image();
     let position = |(id, partition)| {

@@ -28,7 +28,7 @@ use klamm_storage::Usage;
 /// Results of the requests that a scrape makes.
 struct Collected {
     idle: Idle,
-    groups: Option<Groups>,
+    groups: Groups,
     transactions: Option<Transactions>,
 }
 
@@ -74,9 +74,7 @@ fn write(exporter: &Exporter, collected: &Collected) -> String {
     }
     put_quotas(&sheet, &broker.quotas, now_ms);
     put_coordinators(broker, &sheet, now_ms);
-    if let Some(groups) = &collected.groups {
-        groups.put_on(&sheet, broker, &image);
-    }
+    collected.groups.put_on(&sheet, broker, &image);
     if let Some(transactions) = &collected.transactions {
         transactions.put_on(&sheet);
     }

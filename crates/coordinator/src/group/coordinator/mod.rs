@@ -73,6 +73,15 @@ impl Coordinator<GroupCore> {
         Ok(lists.into_iter().collect::<Result<Vec<_>, _>>()?.concat())
     }
 
+    /// Lists all groups of one partition.
+    ///
+    /// # Errors
+    /// The same as [`Self::ask`].
+    pub async fn list_partition(&self, partition: i32) -> Result<Vec<ListedGroup>, ErrorCode> {
+        self.ask_partition(partition, |core, _| Decision::answer(Ok(core.list(&GroupFilter::default()))))
+            .await
+    }
+
     /// Returns the number of groups by state, and the number of committed offsets.
     pub async fn counts(&self) -> GroupCounts {
         let counts = self.ask_all(|core, _| Decision::answer(core.count_groups())).await;

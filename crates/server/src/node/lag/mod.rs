@@ -6,37 +6,31 @@
 
 mod position;
 mod search;
+mod survey;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use futures_util::{StreamExt as _, stream};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::Instant;
 
 use super::BrokerHandles;
 use super::end_offsets::end_offsets;
 use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::types::{NodeId, Offset, TopicIdPartition, TopicPartition};
-use klamm_coordinator::Decision;
-use klamm_coordinator::group::any_group::{GroupFilter, ListedGroup};
-use klamm_coordinator::group::coordinator::GroupCoordinator;
-use klamm_coordinator::group::core::GroupCore;
-use klamm_coordinator::group::offsets::{FetchOffsets, FetchedTopic};
-use klamm_metadata::Image;
+use klamm_coordinator::group::offsets::FetchedTopic;
 pub(crate) use position::{Lag, STUCK_MS, records_behind};
 use position::{Now, Position};
 pub(crate) use search::search_here;
+pub(crate) use survey::{Committed, Survey};
 
 /// Time that the coordinators on this broker get to respond. They answer after earlier writes, and so may wait for
 /// disks and other brokers.
 pub(crate) const COORDINATOR_TIMEOUT: Duration = Duration::from_millis(500);
 /// Time that other brokers get to respond.
 pub(crate) const LEADER_TIMEOUT_MS: i64 = 500;
-/// Number of groups whose offsets are requested at once.
-const CONCURRENT_GROUPS: usize = 64;
 
 type Key = (Arc<str>, TopicIdPartition);
 
@@ -49,36 +43,22 @@ pub(super) struct GroupLags {
     reading: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// Committed offsets of a group.
-pub(crate) struct Committed {
-    pub(crate) group_id: Arc<str>,
-    pub(crate) topics: Vec<FetchedTopic>,
-    subscriptions: BTreeSet<Arc<str>>,
-}
-
-/// Responses of the coordinators on this broker.
-pub(crate) struct Survey {
-    pub(crate) listed: Vec<ListedGroup>,
-    pub(crate) committed: Vec<Committed>,
-}
-
 fn now(broker: &BrokerHandles) -> Now {
     Now { monotonic_ms: broker.clock.monotonic_ms(), wall_ms: broker.logs.clock().now_ms() }
 }
 
-/// Measures the lag of all groups; `None` if a coordinator did not respond or is still loading.
-pub(crate) async fn survey(broker: &BrokerHandles) -> Option<Survey> {
-    let survey = observe(broker).await?;
+/// Measures the lag of the groups whose coordinators respond in time.
+pub(crate) async fn survey(broker: &BrokerHandles) -> Survey {
+    let survey = observe(broker).await;
     read_records(broker, |_, _| true).await;
-    Some(survey)
+    survey
 }
 
 /// Measures only what [`stuck`] needs, unless a survey began within this time.
 pub(crate) async fn look_for_stuck(broker: &BrokerHandles, interval_ms: i64) {
     let surveyed_ms = *broker.activity.lags.surveyed_ms.lock();
-    if surveyed_ms.is_none_or(|at_ms| broker.clock.monotonic_ms() - at_ms >= interval_ms)
-        && observe(broker).await.is_some()
-    {
+    if surveyed_ms.is_none_or(|at_ms| broker.clock.monotonic_ms() - at_ms >= interval_ms) {
+        observe(broker).await;
         read_records(broker, Position::has_waited_long).await;
     }
 }
@@ -95,52 +75,22 @@ pub(super) fn stuck(broker: &BrokerHandles) -> Vec<(Key, Offset)> {
     stuck.map(|(key, position)| (key.clone(), position.committed)).collect()
 }
 
-/// Committed offsets of the groups whose coordinators responded in time, without those of former topics with the same name.
-pub(crate) async fn committed(
-    groups: &Arc<GroupCoordinator>,
-    image: Arc<Image>,
-    listed: &[ListedGroup],
-    end: Instant,
-) -> Vec<Committed> {
-    let ids: Vec<Arc<str>> = listed.iter().map(|group| Arc::clone(&group.group_id)).collect();
-    let asked = stream::iter(ids).map(|group_id| {
-        let (groups, image) = (Arc::clone(groups), Arc::clone(&image));
-        async move {
-            let everything = FetchOffsets { group_id: Arc::clone(&group_id), ..FetchOffsets::default() };
-            let fetch = move |core: &GroupCore, _| {
-                let id_of = |name: &str| image.topics.get(name).map(|topic| topic.id);
-                let subscriptions = core.subscriptions(&everything.group_id);
-                Decision::answer(
-                    core.fetch_current_offsets(everything, &id_of).map(|topics| (topics, subscriptions)),
-                )
-            };
-            let (topics, subscriptions) = groups.ask(&group_id, fetch).await.unwrap_or_default();
-            Committed { group_id, topics, subscriptions }
-        }
-    });
-    asked.buffer_unordered(CONCURRENT_GROUPS).take_until(sleep_until(end)).collect().await
-}
-
 /// Updates the committed offsets and the end offsets of all positions.
-async fn observe(broker: &BrokerHandles) -> Option<Survey> {
+async fn observe(broker: &BrokerHandles) -> Survey {
     let (lags, image) = (&broker.activity.lags, broker.metadata.image());
     *lags.surveyed_ms.lock() = Some(broker.clock.monotonic_ms());
-    let deadline = Instant::now() + COORDINATOR_TIMEOUT;
-    let listed = timeout_at(deadline, broker.groups.list(GroupFilter::default())).await.ok()?.ok()?;
-    let committed = committed(&broker.groups, Arc::clone(&image), &listed, deadline).await;
+    let survey = Survey::of(&broker.groups, &image, Instant::now() + COORDINATOR_TIMEOUT).await;
     let named =
         |topic: &FetchedTopic, partition| TopicPartition { topic: Arc::clone(&topic.topic), partition };
     let mut read = BTreeSet::new();
-    for topic in committed.iter().flat_map(|group| &group.topics) {
+    for topic in survey.committed.iter().flat_map(|group| &group.topics) {
         read.extend(topic.partitions.iter().map(|one| named(topic, one.partition)));
     }
     let ends = end_offsets(broker, read.into_iter().collect(), LEADER_TIMEOUT_MS).await;
 
     let (now, mut positions) = (now(broker), lags.positions.lock());
     let mut before = std::mem::take(&mut *positions);
-    let mut silent: BTreeSet<_> = listed.iter().map(|group| &group.group_id).collect();
-    for group in &committed {
-        silent.remove(&group.group_id);
+    for group in &survey.committed {
         for topic in &group.topics {
             let Some(known) = image.topics.get(&topic.topic) else { continue };
             let is_subscribed = group.subscriptions.contains(&topic.topic);
@@ -154,8 +104,8 @@ async fn observe(broker: &BrokerHandles) -> Option<Survey> {
             }
         }
     }
-    positions.extend(before.into_iter().filter(|((group_id, _), _)| silent.contains(group_id)));
-    Some(Survey { listed, committed })
+    positions.extend(before.into_iter().filter(|((group_id, _), _)| survey.misses(&broker.groups, group_id)));
+    survey
 }
 
 /// Reads the next records of the wanted positions, beginning with those whose last turn is longest ago.
