@@ -85,9 +85,9 @@ def test_a_single_node(machine: Machine, examples: list[Example]) -> None:
     assert Client(machine).consume("orders") == ["apples"]
 
 
-@runs("backup/export", "backup/merge", "backup/load")
+@runs("backup/export", "backup/newer", "backup/merge", "backup/load")
 def test_a_deleted_topic_returns_after_producers_have_recreated_it(machine: Machine, examples: list[Example]) -> None:
-    (restore, start, export), merge, load = examples[0].parts, examples[1], examples[2]
+    (restore, start, export), (newer, merge, load) = examples[0].parts, examples[1:]
     machine.serve()
     client = Client(machine)
     client.tool("topics --create --topic orders --partitions 3")
@@ -100,8 +100,10 @@ def test_a_deleted_topic_returns_after_producers_have_recreated_it(machine: Mach
     machine.run(send, "alice:plums\n")
     machine.run(restore)
     machine.serve(start)
-    for step in (export, merge, load):
+    for step in (export, newer, merge):
         machine.run(step)
+    assert machine.attempt(merge).returncode != 0, "a repeated command must not append the records again"
+    machine.run(load)
     assert client.consume("orders") == ["apples", "pears", "plums"]
     assert client.tool(f"{resume} 2").startswith("pears\nplums")
 
