@@ -105,6 +105,24 @@ fn the_tool_warns_of_a_password_that_a_change_leaves_in_force() {
 }
 
 #[test]
+fn the_tool_warns_if_a_new_password_disables_the_other_mechanism() {
+    let site = Site::new();
+    let broker = site.start("1", "bob:hunter1", &[]);
+    for (change, warns) in [
+        ("--add-config SCRAM-SHA-512=[password=hunter2]", true),
+        ("--add-config SCRAM-SHA-256=[password=hunter2]", false),
+        ("--delete-config SCRAM-SHA-512", false),
+    ] {
+        let text = alter_bob(&broker, change);
+        assert_eq!(
+            text.contains("Warning: the other SCRAM mechanism no longer works"),
+            warns,
+            "{change}: {text}"
+        );
+    }
+}
+
+#[test]
 fn only_an_edit_of_the_file_overrides_the_api() {
     let site = Site::new();
     let mut broker = site.start("1", "bob:hunter1", &[]);

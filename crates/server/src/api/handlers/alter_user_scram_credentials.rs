@@ -18,6 +18,7 @@ use klamm_security::sasl::scram::Hash;
 
 /// A refusal would break scripts that change the mechanisms one by one.
 const OTHER_PASSWORD: &str = "the password of the other SCRAM mechanism still works: if it should not, replace or delete that credential";
+const OTHER_REMOVED: &str = "the other SCRAM mechanism no longer works for this user: if clients use it, set the same password for it too";
 
 pub(in crate::api) async fn handle(
     context: &Context,
@@ -76,6 +77,7 @@ async fn alter(
     });
     let (results, records, changes, mut missed) = decided.await?;
     let name = |code| Hash::from_code(code).map(|hash| Mechanism::Scram(hash).name());
+    let mut locked_out = Vec::new();
     for record in &records {
         if let Record::UserScramCredential(set) = record {
             klamm_base::info!(user = ?set.name, mechanism = name(set.mechanism), "stored SCRAM credential");
@@ -85,6 +87,9 @@ async fn alter(
             if changes.iter().any(|change| change.user == *user && change.mechanism == removed.mechanism) {
                 klamm_base::info!(?user, mechanism, "removed SCRAM credential");
             } else {
+                if changes.iter().any(|change| change.user == *user && change.new.is_some()) {
+                    locked_out.push(user);
+                }
                 klamm_base::warn!(
                     ?user,
                     mechanism,
@@ -97,8 +102,9 @@ async fn alter(
         klamm_base::warn!(?user, "{OTHER_PASSWORD}");
     }
     let with_warning = |(user, result): (String, Result<(), ApiError>)| {
-        let result = result.map(|()| missed.contains(&user).then_some(OTHER_PASSWORD));
-        (user, result)
+        let warning = missed.contains(&user).then_some(OTHER_PASSWORD);
+        let warning = warning.or(locked_out.contains(&&user).then_some(OTHER_REMOVED));
+        (user, result.map(|()| warning))
     };
     Ok(results.into_iter().map(with_warning).collect())
 }

@@ -122,7 +122,11 @@ fn log(user: &str, outcome: Outcome) {
         Outcome::Replaced => {
             klamm_base::warn!(?user, "replaced the password with that of --user or --users-file")
         }
-        Outcome::Removed => klamm_base::info!(?user, "removed user that --user no longer names"),
+        Outcome::Removed => klamm_base::warn!(
+            ?user,
+            "removed user that --user no longer names, on all nodes: if that is a mistake, correct --user or --users-file and \
+             restart this node"
+        ),
         Outcome::Kept => klamm_base::warn!(
             ?user,
             "kept a user that --user does not name, as this node has a new disk and other nodes name the user: add it here, or \
