@@ -37,9 +37,10 @@ pub fn departure(quorum: &Members, node: NodeId, auto_joins: Option<bool>) -> Re
     }
     if quorum.is_static {
         return Err(format!(
-            "Node {node} is a voter of a static quorum, which cannot change. Make the quorum dynamic first: run klamm \
-             features upgrade --feature kraft.version=1, and replace controller.quorum.voters with \
-             controller.quorum.bootstrap.servers on every node."
+            "Node {node} is a voter of a static quorum, which cannot change. If the node is lost, start a replacement with its \
+             configuration and an empty data directory. To shrink the quorum, make it dynamic first, which cannot be undone: \
+             while all voters are running, run klamm features upgrade --feature kraft.version=1, and then replace \
+             controller.quorum.voters with controller.quorum.bootstrap.servers on every node."
         ));
     }
     let running = others.intersection(&quorum.running).count();

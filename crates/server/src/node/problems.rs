@@ -53,8 +53,10 @@ pub fn of_cluster(broker: &BrokerHandles, sees: Sees<'_>) -> Vec<Finding> {
         let cause = format!(
             "Broker {id} at {address} is fenced: it has stopped, is starting, or cannot reach the controller."
         );
-        let fix =
-            format!("Start it, or read its log. If it is gone for good, run `klamm decommission {id}`.");
+        let fix = format!(
+            "Start it, or read its log. If it is gone for good, start a replacement with node id {id}. To shrink the cluster \
+             instead, run `klamm decommission {id}`."
+        );
         problems.push(Kind::NodeDown.found(cause, &fix).titled(format!("Node {id} is down")));
     }
     if sees(ResourceType::Cluster, CLUSTER) {
