@@ -181,6 +181,8 @@ pub struct Sample {
     pub bytes_out_per_second: f64,
     /// Sum over the groups that the node coordinates; `None` if it is not known.
     pub lag: Option<i64>,
+    /// Number of unfenced brokers at that time, which is how many samples a complete sum has; 0 from an older node.
+    pub brokers: usize,
 }
 
 pub const SAMPLE_INTERVAL_MS: i64 = 5_000;

@@ -72,6 +72,9 @@ pub trait Session: Send + Sync {
     /// Problems of the whole cluster, as far as the user may see them.
     fn cluster_problems(&self) -> Vec<Finding>;
 
+    /// True if some groups may have no coordinator.
+    fn lacks_group_coordinator(&self) -> bool;
+
     /// The built-in schema registry, if there is one that the user may use.
     fn registry(&self) -> Option<Arc<dyn InProcess>>;
 

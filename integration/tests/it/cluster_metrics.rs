@@ -192,3 +192,23 @@ fn a_stalled_coordinator_partition_hides_only_its_own_groups() {
     cluster.thaw(follower);
     cluster.until("all groups", |cluster| (reported(cluster) == [true; 3]).then_some(()));
 }
+
+#[test]
+fn the_console_does_not_take_a_group_without_a_coordinator_for_absent() {
+    let layout =
+        Layout::three(Kind::Klamm, Voters::Fixed).quick().with("offsets.topic.replication.factor", "1");
+    let mut cluster = Cluster::start(layout);
+    let address = cluster.until("a coordinator", |cluster| cluster.routes().coordinator_address("g", 0).ok());
+    let lost = cluster.nodes.iter().find(|node| node.address() == address).expect("its node").id;
+    let survivor = lost % 3 + 1;
+    let console = cluster.node(survivor).admin_url();
+    let get = |path| http::get(&format!("{console}{path}?format=json")).expect("the node answers");
+    cluster.kill9(lost);
+    cluster.until("a complete sample of two brokers, without a total lag", |_| {
+        let overview = get("/").json();
+        let last = overview["history"].as_array()?.last()?;
+        (last["brokers"] == 2 && last["is_partial"] == false && last["lag"].is_null()).then_some(())
+    });
+    assert!(get("/groups").body.contains("__consumer_offsets has no leader"));
+    assert_eq!(get("/groups/g").status, 503);
+}

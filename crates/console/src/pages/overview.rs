@@ -55,8 +55,32 @@ struct Overview {
     /// Time of the newest complete backup.
     backup_ms: Option<TimestampMs>,
     /// Sums over the nodes; `None` without the permission.
-    history: Option<Vec<Sample>>,
+    history: Option<Vec<Sum>>,
     endpoints: Vec<Endpoint>,
+}
+
+/// Sum of the nodes' samples of one time.
+#[derive(Serialize)]
+struct Sum {
+    #[serde(flatten)]
+    total: Sample,
+    /// True if a broker's sample is missing. The rates then leave that broker out, and the lag is unknown.
+    is_partial: bool,
+}
+
+impl Sum {
+    fn of(at_ms: TimestampMs, samples: &[&Sample]) -> Self {
+        let mut total = Sample { at_ms, lag: Some(0), ..Sample::default() };
+        for sample in samples {
+            total.records_in_per_second += sample.records_in_per_second;
+            total.bytes_in_per_second += sample.bytes_in_per_second;
+            total.bytes_out_per_second += sample.bytes_out_per_second;
+            total.lag = total.lag.zip(sample.lag).map(|(sum, lag)| sum.saturating_add(lag));
+            total.brokers = total.brokers.max(sample.brokers);
+        }
+        let is_partial = samples.len() < total.brokers;
+        Self { total: Sample { lag: total.lag.filter(|_| !is_partial), ..total }, is_partial }
+    }
 }
 
 fn cluster_problem(Finding { kind, title, problem }: Finding) -> Problem {
@@ -103,23 +127,15 @@ fn client_problems(refusals: Vec<Refused>, now_ms: TimestampMs) -> impl Iterator
 }
 
 /// Sums the nodes' samples. The latest is left out until every node has taken it.
-fn history(reports: &[Report]) -> Vec<Sample> {
+fn history(reports: &[Report]) -> Vec<Sum> {
     let until_ms = reports.iter().filter_map(|report| report.history.last()).map(|sample| sample.at_ms).min();
-    let mut sums: BTreeMap<TimestampMs, Sample> = BTreeMap::new();
+    let mut by_time: BTreeMap<TimestampMs, Vec<&Sample>> = BTreeMap::new();
     for sample in
         reports.iter().flat_map(|report| &report.history).filter(|sample| Some(sample.at_ms) <= until_ms)
     {
-        let sum = sums.entry(sample.at_ms).or_insert(Sample {
-            at_ms: sample.at_ms,
-            lag: Some(0),
-            ..Sample::default()
-        });
-        sum.records_in_per_second += sample.records_in_per_second;
-        sum.bytes_in_per_second += sample.bytes_in_per_second;
-        sum.bytes_out_per_second += sample.bytes_out_per_second;
-        sum.lag = sum.lag.zip(sample.lag).map(|(sum, lag)| sum.saturating_add(lag));
+        by_time.entry(sample.at_ms).or_default().push(sample);
     }
-    sums.into_values().collect()
+    by_time.iter().map(|(at_ms, samples)| Sum::of(*at_ms, samples)).collect()
 }
 
 pub(crate) async fn page(visit: &Visit) -> Result<Response> {
@@ -177,17 +193,25 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
     Ok(visit.page(Section::Overview, "Overview", &overview, || render(visit, &overview)))
 }
 
-fn charts(history: &[Sample]) -> Markup {
+fn charts(history: &[Sum]) -> Markup {
     let series = |value: fn(&Sample) -> Option<f64>| {
-        history.iter().filter_map(|sample| Some((sample.at_ms, value(sample)?))).collect::<Vec<_>>()
+        history.iter().filter_map(|Sum { total, .. }| Some((total.at_ms, value(total)?))).collect::<Vec<_>>()
     };
     let (bytes_in, bytes_out) =
         (series(|one| Some(one.bytes_in_per_second)), series(|one| Some(one.bytes_out_per_second)));
+    let is_lag_stale = history.last().is_some_and(|sum| sum.total.lag.is_none());
+    let groups = if is_lag_stale { "All groups, when last known" } else { "All groups" };
     html! {
         div.columns {
             (chart("Throughput", &[("Produced", &bytes_in), ("Consumed", &bytes_out)], byte_rate))
             (chart("Records per second", &[("Produced", &series(|one| Some(one.records_in_per_second)))], compact))
-            (chart("Consumer lag", &[("All groups", &series(|one| one.lag.map(|lag| lag as f64)))], compact))
+            (chart("Consumer lag", &[(groups, &series(|one| one.lag.map(|lag| lag as f64)))], compact))
+        }
+        @if history.iter().any(|sum| sum.is_partial) {
+            p.muted {
+                "Some points lack the data of a broker, for example because it has stopped or restarted since. "
+                "There, the rates leave that broker out, and the lag is not shown."
+            }
         }
     }
 }
@@ -278,7 +302,19 @@ mod tests {
             Report { history: (0..).zip(lags).map(sample).collect(), ..Report::default() }
         };
         let sums = history(&[report(&[Some(1), Some(2), Some(3)]), report(&[Some(10), None]), report(&[])]);
-        let sums: Vec<_> = sums.iter().map(|sum| (sum.at_ms, sum.bytes_in_per_second, sum.lag)).collect();
+        let sums: Vec<_> = sums
+            .iter()
+            .map(|Sum { total, .. }| (total.at_ms, total.bytes_in_per_second, total.lag))
+            .collect();
         assert_eq!(sums, [(0, 2.0, Some(11)), (1, 2.0, None)]);
+    }
+
+    #[test]
+    fn a_sum_is_partial_for_the_time_in_which_a_lost_broker_ran() {
+        let sample = |(at_ms, brokers)| Sample { at_ms, brokers, lag: Some(5), ..Sample::default() };
+        let survivor = Report { history: [(0, 3), (1, 2)].map(sample).into(), ..Report::default() };
+        let sums = history(&[survivor.clone(), survivor]);
+        let sums: Vec<_> = sums.iter().map(|sum| (sum.is_partial, sum.total.lag)).collect();
+        assert_eq!(sums, [(true, None), (false, Some(10))]);
     }
 }

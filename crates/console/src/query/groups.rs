@@ -44,6 +44,9 @@ impl Group {
 
 /// The groups that the user may describe, by id.
 pub(crate) async fn list(visit: &Visit) -> Vec<Group> {
+    if visit.session.lacks_group_coordinator() {
+        visit.warn("Cannot get all groups: a partition of __consumer_offsets has no leader.".to_owned());
+    }
     let listed = ask_each(visit, visit.cluster.node_ids(), "the groups", |node| {
         groups::list_at(&visit.cluster, node, &[], &[])
     });

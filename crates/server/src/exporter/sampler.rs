@@ -70,8 +70,10 @@ impl Sampler {
         if now_ms >= self.lag_due_ms {
             self.sample_lag(broker, at_ms, now_ms).await;
         }
+        let lag = self.lag.filter(|_| !broker.lacks_group_coordinator());
+        let brokers = broker.metadata.image().brokers.values().filter(|one| !one.fenced).count();
         let sample =
-            Sample { at_ms, records_in_per_second, bytes_in_per_second, bytes_out_per_second, lag: self.lag };
+            Sample { at_ms, records_in_per_second, bytes_in_per_second, bytes_out_per_second, lag, brokers };
         broker.activity.history.lock().add_sample(sample);
     }
 

@@ -73,6 +73,10 @@ impl Session for User {
         problems::of_cluster(&self.admin.broker, &|kind, name| self.may(Operation::Describe, (kind, name)))
     }
 
+    fn lacks_group_coordinator(&self) -> bool {
+        self.admin.broker.lacks_group_coordinator()
+    }
+
     fn topics_with(&self, detail: Detail) -> Vec<Summary> {
         let image = self.admin.broker.metadata.image();
         let mut summaries = Vec::with_capacity(image.topics.len());
