@@ -202,7 +202,8 @@ fn the_console_does_not_take_a_group_without_a_coordinator_for_absent() {
     let lost = cluster.nodes.iter().find(|node| node.address() == address).expect("its node").id;
     let survivor = lost % 3 + 1;
     let console = cluster.node(survivor).admin_url();
-    let get = |path| http::get(&format!("{console}{path}?format=json")).expect("the node answers");
+    let get =
+        |path| http::call("GET", &format!("{console}{path}?format=json"), None).expect("the node answers");
     cluster.kill9(lost);
     cluster.until("a complete sample of two brokers, without a total lag", |_| {
         let overview = get("/").json();
