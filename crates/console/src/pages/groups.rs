@@ -64,8 +64,8 @@ pub(super) fn history(reports: &[Report], id: &str) -> GroupHistory {
     merged
 }
 
-pub(super) fn lag_points(history: &[(TimestampMs, i64)]) -> Vec<(TimestampMs, f64)> {
-    history.iter().map(|(at_ms, lag)| (*at_ms, *lag as f64)).collect()
+pub(super) fn lag_points(history: &[(TimestampMs, i64)]) -> Vec<(TimestampMs, Option<f64>)> {
+    history.iter().map(|(at_ms, lag)| (*at_ms, Some(*lag as f64))).collect()
 }
 
 #[derive(Serialize)]

@@ -195,17 +195,15 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
 
 fn charts(history: &[Sum]) -> Markup {
     let series = |value: fn(&Sample) -> Option<f64>| {
-        history.iter().filter_map(|Sum { total, .. }| Some((total.at_ms, value(total)?))).collect::<Vec<_>>()
+        history.iter().map(|Sum { total, .. }| (total.at_ms, value(total))).collect::<Vec<_>>()
     };
     let (bytes_in, bytes_out) =
         (series(|one| Some(one.bytes_in_per_second)), series(|one| Some(one.bytes_out_per_second)));
-    let is_lag_stale = history.last().is_some_and(|sum| sum.total.lag.is_none());
-    let groups = if is_lag_stale { "All groups, when last known" } else { "All groups" };
     html! {
         div.columns {
             (chart("Throughput", &[("Produced", &bytes_in), ("Consumed", &bytes_out)], byte_rate))
             (chart("Records per second", &[("Produced", &series(|one| Some(one.records_in_per_second)))], compact))
-            (chart("Consumer lag", &[(groups, &series(|one| one.lag.map(|lag| lag as f64)))], compact))
+            (chart("Consumer lag", &[("All groups", &series(|one| one.lag.map(|lag| lag as f64)))], compact))
         }
         @if history.iter().any(|sum| sum.is_partial) {
             p.muted {

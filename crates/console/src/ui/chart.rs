@@ -15,8 +15,8 @@ const SPAN_MS_MIN: i64 = 60_000;
 /// Points of a sparkline.
 const SPARKLINE_POINTS: usize = 20;
 
-/// Values over time, the oldest first.
-pub(crate) type Points = [(TimestampMs, f64)];
+/// Values over time, the oldest first. An unknown value is a gap in the line.
+pub(crate) type Points = [(TimestampMs, Option<f64>)];
 
 /// The lowest of 1, 2 and 5 times a power of ten that is at least the value.
 fn axis_end(value: f64) -> f64 {
@@ -27,26 +27,32 @@ fn axis_end(value: f64) -> f64 {
 /// Draws the points that lie within `span_ms` before `end_ms`.
 fn line(points: &Points, end_ms: TimestampMs, span_ms: i64, top: f64) -> Markup {
     let x = |at_ms: TimestampMs| WIDTH * (1.0 - end_ms.saturating_sub(at_ms) as f64 / span_ms as f64);
-    let mut path = String::new();
-    for (at_ms, value) in points {
-        let _ = write!(path, "{:.0},{:.0} ", x(*at_ms), HEIGHT * (1.0 - value / top));
-    }
-    html! {
-        @if let (Some(first), Some(last)) = (points.first(), points.last()) {
-            polygon points=(format!("{:.0},{HEIGHT} {path}{:.0},{HEIGHT}", x(first.0), x(last.0))) {}
+    let path = |run: &Points| {
+        let mut path = String::new();
+        for (at_ms, value) in run.iter().filter_map(|(at_ms, value)| Some((*at_ms, (*value)?))) {
+            let _ = write!(path, "{:.0},{:.0} ", x(at_ms), HEIGHT * (1.0 - value / top));
         }
-        polyline points=(path) {}
+        path
+    };
+    html! {
+        @for run in points.split(|(_, value)| value.is_none()) {
+            @if let (Some(first), Some(last)) = (run.first(), run.last()) {
+                @let path = path(run);
+                polygon points=(format!("{:.0},{HEIGHT} {path}{:.0},{HEIGHT}", x(first.0), x(last.0))) {}
+                polyline points=(path) {}
+            }
+        }
     }
 }
 
 /// End and length of the time axis, and the end of the value axis.
-fn axes<'a>(points: impl Iterator<Item = &'a (TimestampMs, f64)> + Clone) -> (TimestampMs, i64, f64) {
+fn axes<'a>(points: impl Iterator<Item = &'a (TimestampMs, Option<f64>)> + Clone) -> (TimestampMs, i64, f64) {
     let times = points.clone().map(|(at_ms, _)| *at_ms);
     let (start_ms, end_ms) = (times.clone().min().unwrap_or(0), times.max().unwrap_or(0));
     (
         end_ms,
         end_ms.saturating_sub(start_ms).max(SPAN_MS_MIN),
-        axis_end(points.fold(0.0, |top, (_, value)| value.max(top))),
+        axis_end(points.filter_map(|(_, value)| *value).fold(0.0, f64::max)),
     )
 }
 
@@ -61,7 +67,7 @@ pub(crate) fn chart(title: &str, series: &[(&str, &Points)], show: fn(f64) -> St
                 @for (index, (name, points)) in series.iter().enumerate() {
                     div class={ "series-" (index) } {
                         dt { (name) }
-                        dd { (points.last().map_or(UNKNOWN.to_owned(), |(_, value)| show(*value))) }
+                        dd { (points.last().and_then(|(_, value)| *value).map_or(UNKNOWN.to_owned(), show)) }
                     }
                 }
             }
@@ -104,7 +110,17 @@ mod tests {
     #[test]
     fn the_axis_ends_at_a_round_value_above_all_points() {
         assert_eq!([0.0, 1.0, 1.1, 42.0, 5_001.0].map(axis_end), [1.0, 1.0, 2.0, 50.0, 10_000.0]);
-        let drawn = sparkline(&[(0, 0.0), (30_000, 5.0), (60_000, 10.0)]).into_string();
+        let drawn = sparkline(&[(0, Some(0.0)), (30_000, Some(5.0)), (60_000, Some(10.0))]).into_string();
         assert!(drawn.contains("points=\"0,100 300,50 600,0 \""), "{drawn}");
+    }
+
+    #[test]
+    fn unknown_values_are_neither_drawn_nor_replaced_by_earlier_ones() {
+        let values = [Some(10.0), Some(10.0), None, Some(5.0), Some(5.0), None, None];
+        let points: Vec<_> = (0..).step_by(10_000).zip(values).collect();
+        let drawn = chart("Lag", &[("All", &points)], |value| value.to_string()).into_string();
+        for part in ["points=\"0,0 100,0 \"", "points=\"300,50 400,50 \"", &format!("<dd>{UNKNOWN}</dd>")] {
+            assert!(drawn.contains(part), "{part}: {drawn}");
+        }
     }
 }
