@@ -39,6 +39,8 @@ pub fn is_routine(api: &str, code: ErrorCode) -> bool {
     ROUTINE.contains(&code)
         || (code == ErrorCode::GroupIdNotFound && (api.contains("Describe") || api == "OffsetFetch"))
         || (code == ErrorCode::UnknownMemberId && api == "LeaveGroup")
+        // This is how tools find out whether a cluster has ACLs.
+        || (code == ErrorCode::SecurityDisabled && api == "DescribeAcls")
 }
 
 /// True for the codes of a missing ACL.

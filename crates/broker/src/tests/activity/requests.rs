@@ -5,7 +5,7 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use super::*;
 use klamm_activity::QUERY_BYTES_MAX;
 use klamm_base::error::ErrorCode;
-use klamm_protocol::messages::{CreateTopicsRequest, InitProducerIdRequest};
+use klamm_protocol::messages::{CreateTopicsRequest, DescribeAclsRequest, InitProducerIdRequest};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_records_have_a_cause_and_a_fix() {
@@ -50,6 +50,20 @@ async fn refused_records_have_a_cause_and_a_fix() {
     assert!(problem.cause.contains("disk is full") && problem.fix.contains("retention.ms"), "{problem:?}");
     node.call(produce("orders", batch(1)), 12).await;
     node.refusal("KAFKA_STORAGE_ERROR", &["disk is full"]).await;
+    node.broker.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn looking_for_schemas_and_acls_is_no_refusal() {
+    let node = Single::start(&[], |_| {}).await;
+    assert_eq!(node.call(metadata("_schemas", false), 12).await.topics[0].error_code, 3);
+    let any = DescribeAclsRequest::default()
+        .with_resource_type_filter(1)
+        .with_pattern_type_filter(1)
+        .with_operation(1)
+        .with_permission_type(1);
+    assert_eq!(node.call(any, 3).await.error_code, 54);
+    assert_eq!(node.report().await.refusals, []);
     node.broker.end().await;
 }
 

@@ -71,6 +71,10 @@ impl<'a> Errors<'a> {
         let image = broker.metadata.image();
         let by_id = || image.topics.by_id(place.topic_id).map(|topic| &*topic.name);
         let topic = place.topic.filter(|name| !name.is_empty()).or_else(by_id);
+        // Tools look for the registry's topic, which the first schema creates with the settings that it needs.
+        if code == ErrorCode::UnknownTopicOrPartition && topic == Some(klamm_registry::TOPIC) {
+            return;
+        }
         let group = place.group.or(self.subject.group.as_deref());
         let key = (topic.map(text::name), group.map(text::name), code);
         if self.noted.contains(&key) {
