@@ -36,6 +36,13 @@ fn logged(cluster: &mut Cluster, id: i32, text: &str) -> String {
     })
 }
 
+/// Waits until a node has become ready `count` times. Its log keeps the lines of earlier starts.
+fn await_start(cluster: &mut Cluster, id: i32, count: usize) {
+    cluster.until("a start", |cluster| {
+        (cluster.node(id).log_text().matches("klamm ready").count() == count).then_some(())
+    });
+}
+
 fn await_leader(cluster: &mut Cluster, leader: i32) {
     cluster
         .until("the leader", |cluster| (cluster.routes().partitions("t")?[0].leader == leader).then_some(()));
@@ -223,8 +230,9 @@ fn a_rolled_back_disk_keeps_its_records_until_a_leader_has_served_them() {
     cluster.freeze(2);
     cluster.launch(3);
     logged(cluster, 3, "rolled back to an earlier copy");
-    logged(cluster, 3, "klamm ready");
+    await_start(cluster, 3, 3);
     cluster.kill9(2);
+    cluster.await_brokers();
     await_leader(cluster, -1);
     let at = cluster.node(1).address();
     shell(&format!(
@@ -353,11 +361,6 @@ fn a_majority_starts_beside_a_first_node_with_other_secrets() {
     let scratch = tempfile::tempdir().expect("a directory");
     let secrets = ["old", "new"].map(|name| format!("--secrets-dir={}", scratch.path().join(name).display()));
     let cluster = &mut Cluster::prepare(Layout { voters: Voters::Founded, ..layout() });
-    let await_start = |cluster: &mut Cluster, id, count| {
-        cluster.until("a start", |cluster| {
-            (cluster.node(id).log_text().matches("klamm ready").count() == count).then_some(())
-        });
-    };
     for id in 1..=3 {
         cluster.node_mut(id).options = vec!["--user=a:b".to_owned(), secrets[0].clone()];
         cluster.node_mut(id).join = (id > 1).then(|| cluster.node(1).address());
