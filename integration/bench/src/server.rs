@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 
 use rand::Rng as _;
 
+use integration::signal;
+
 use crate::load::Broker;
 use crate::process::{self, Usage};
 use crate::secured::{SecuredListener, login_properties};
@@ -75,16 +77,11 @@ impl Registry {
 
     /// Kills all processes that this one has started, and removes all directories.
     pub fn clean(&self) {
-        process::children().into_iter().for_each(|pid| signal(pid, "KILL"));
+        process::children().into_iter().for_each(|pid| _ = signal("KILL", pid));
         for directory in self.directories().drain(..) {
             let _ = fs::remove_dir_all(directory);
         }
     }
-}
-
-/// The shell's built-in `kill`, as small systems have no such program.
-pub(crate) fn signal(pid: u32, name: &str) {
-    let _ = Command::new("sh").arg("-c").arg(format!("kill -{name} {pid}")).stderr(Stdio::null()).status();
 }
 
 /// Paths for starting brokers.
@@ -390,7 +387,7 @@ impl Server {
     /// If the broker was not running, or had to be killed.
     pub fn stop(&mut self) -> io::Result<Usage> {
         let pid = self.broker()?.pid();
-        signal(pid, "TERM");
+        signal("TERM", pid);
         let end = Instant::now() + STOP_PATIENCE;
         while process::runs(pid) {
             if Instant::now() > end {

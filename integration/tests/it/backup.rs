@@ -301,15 +301,13 @@ fn an_interrupted_backup_releases_its_checkpoint_and_can_be_run_again() {
     let backup = format!("backup copy --bootstrap-server {}", broker.bootstrap());
     let directory = broker.data_dir().join("checkpoints");
     let checkpoints = || fs::read_dir(&directory).map_or(0, Iterator::count);
-    for (signal, code, left) in [("-INT", Some(130), 0), ("-KILL", None, 1)] {
+    for (signal, code, left) in [("INT", Some(130), 0), ("KILL", None, 1)] {
         let slow = command(here, &format!("{backup} --throttle 10")).stderr(Stdio::null()).spawn();
         let mut slow = slow.expect("klamm can be started");
         until("a download", PATIENCE, || {
             (checkpoints() == 1 && here.join("copy/backup.unfinished").exists()).then_some(())
         });
-        assert!(
-            Command::new("kill").args([signal, &slow.id().to_string()]).status().expect("kill").success()
-        );
+        assert!(integration::signal(signal, slow.id()));
         assert_eq!((slow.wait().expect("it runs").code(), checkpoints()), (code, left));
         assert_eq!(attempt(here, "restore copy --data-dir data").contains("is unfinished").code, 1);
     }

@@ -121,8 +121,7 @@ fn grow_to_three_replicas(cluster: &mut Cluster, address: &str) {
 
     kill_a_rebalance(cluster, address);
     let rerun = Running::until(address, "rebalance --replication-factor 3 --throttle 1K", "in progress");
-    let signal = Command::new("sh").arg("-c").arg(format!("kill -TERM {}", rerun.child.id())).status();
-    assert!(signal.is_ok_and(|status| status.success()));
+    assert!(integration::signal("TERM", rerun.child.id()));
     assert_eq!(rerun.exit_code(), Some(143));
     run(address, "rebalance --replication-factor 3")
         .contains("in progress")

@@ -18,7 +18,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::process::{Meter, Used};
-use crate::server::{finished, signal};
+use crate::server::finished;
 use crate::stats::Percentiles;
 
 /// Time that is measured after a load, to include deferred work of the broker.
@@ -132,7 +132,7 @@ pub fn measure(broker: &Broker, load: impl FnOnce() -> io::Result<Shown>) -> io:
     let profiler = broker.start_profiler()?;
     let shown = metered(broker, load);
     if let Some(mut profiler) = profiler {
-        signal(profiler.id(), "INT");
+        integration::signal("INT", profiler.id());
         finished(&mut profiler, PROFILER_PATIENCE)?;
     }
     shown

@@ -23,8 +23,7 @@ fn feed(child: &mut Child, text: &str) {
 }
 
 fn signal(child: &Child, name: &str) {
-    let sent = Command::new("kill").args([name, &child.id().to_string()]).status();
-    assert!(sent.expect("kill can be started").success());
+    assert!(integration::signal(name, child.id()));
 }
 
 /// The end offsets of the partitions of a topic.
@@ -74,7 +73,7 @@ fn console_tools_outlive_their_bootstrap_server() {
             cluster.kill9(failing);
         }
     }
-    signal(&consumer, "-TERM");
+    signal(&consumer, "TERM");
     assert!(producer.wait().expect("the producer ends").success());
     assert!(consumer.wait().expect("the consumer ends").success());
     assert_eq!(ends(&cluster.bootstrap(), "t").iter().sum::<u32>(), 60);
@@ -101,7 +100,7 @@ fn the_producer_writes_what_it_has_read_on_every_exit() {
         // The first record creates the topic, and then lingers.
         until("the lines to be read", PATIENCE, || (ends(bootstrap, name) == [0]).then_some(()));
         let _open = producer.stdin.take();
-        signal(&producer, &format!("-{name}"));
+        signal(&producer, name);
         assert_eq!(producer.wait().expect("the producer ends").code(), Some(code));
         assert_eq!(ends(bootstrap, name), [2]);
     }
@@ -373,7 +372,7 @@ fn properties_take_effect() {
             .contains("roundrobin")
             .then_some(())
     });
-    signal(&consumer, "-TERM");
+    signal(&consumer, "TERM");
     assert!(consumer.wait().expect("the consumer ends").success());
 
     // The group's records are in an internal topic, which patterns leave out.
@@ -487,7 +486,7 @@ fn cooperative_members_keep_their_positions_in_a_rebalance() {
         assert_eq!(read, expected);
     }
     for mut member in members {
-        signal(&member, "-TERM");
+        signal(&member, "TERM");
         assert!(member.wait().expect("the consumer ends").success());
     }
 }
