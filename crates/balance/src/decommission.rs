@@ -14,7 +14,7 @@ use crate::plan::voters::{Departure, check_overlap, departure, rejoins};
 use crate::plan::{Goal, Move, Plan, Snapshot, State, plan};
 use crate::rebalance::elect_preferred;
 use crate::report::{self, DRY_RUN, note, say};
-use crate::survey::{self, Survey, about, is_too_new, retry_through_failover, survey};
+use crate::survey::{self, Survey, about, is_too_new, survey};
 use crate::throttle::Throttle;
 use crate::tiered;
 use klamm_base::error::{CONTROLLER_ID_NOT_REGISTERED, ErrorCode};
@@ -22,14 +22,13 @@ use klamm_base::types::NodeId;
 use klamm_client::admin::configs::{Kind, alter};
 use klamm_client::admin::members::{FETCHES_WITHIN_MS, Members};
 use klamm_client::admin::nodes;
-use klamm_client::admin::nodes::remove_voter;
+use klamm_client::admin::nodes::{AUTO_JOIN, remove_voter, retry_through_failover};
 use klamm_client::admin::nodes::{unregister_broker, unregister_controller};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
 use klamm_command::join;
 
 const CORDON: &str = "cordoned.log.dirs";
-const AUTO_JOIN: &str = "controller.quorum.auto.join.enable";
 /// A name that only a permission for all topics covers. The topic is never created.
 const ANY_TOPIC: &str = "-klamm-decommission-permission-check";
 const POLL: Duration = Duration::from_millis(200);
@@ -296,13 +295,10 @@ impl Job<'_> {
         if matches!(departure, Departure::NoVoter | Departure::StopFirst) {
             return Ok(departure);
         }
-        // An attempt whose response was lost may have succeeded.
-        let remove = || async {
-            let Some(directory) = survey::quorum(self.cluster).await?.1.remove(&node) else { return Ok(()) };
-            remove_voter(self.cluster, node, directory).await
-        };
-        let removed = retry_through_failover(self.cluster, remove).await;
-        removed.map_err(|failure| about(&format!("Cannot remove voter {node}"), failure))?;
+        if let Some(directory) = survey::quorum(self.cluster).await?.1.remove(&node) {
+            let removed = remove_voter(self.cluster, node, directory).await;
+            removed.map_err(|failure| about(&format!("Cannot remove voter {node}"), failure))?;
+        }
         let began = Instant::now();
         while departure == Departure::RemoveAndWatch && began.elapsed() < REJOINS_WITHIN {
             sleep(POLL).await;

@@ -9,6 +9,7 @@ use klamm_base::types::{NodeId, TopicPartition};
 use klamm_client::ClientError;
 use klamm_client::admin::configs::{DEFAULT_SOURCE, Kind, describe_many};
 use klamm_client::admin::members::{FETCHES_WITHIN_MS, Members};
+use klamm_client::admin::nodes::retry_through_failover;
 use klamm_client::admin::reassignments::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
 use klamm_client::admin::{nodes, reassignments};
 use klamm_client::cluster::Cluster;
@@ -42,21 +43,6 @@ pub struct Survey {
     /// Reassignments in progress, whoever started them.
     pub ongoing: Vec<Move>,
     pub topics: BTreeMap<String, Config>,
-}
-
-/// Repeats a request through a failover of the controller, or the loss of the node that was asked.
-pub async fn retry_through_failover<T, F>(cluster: &Cluster, attempt: impl Fn() -> F) -> Result<T, Failure>
-where
-    F: Future<Output = Result<T, Failure>>,
-{
-    let as_failover = |failure: Failure| {
-        if failure.code() == Some(ErrorCode::RequestTimedOut) {
-            Failure::Refused { code: ErrorCode::NotController, message: failure.to_string() }
-        } else {
-            failure
-        }
-    };
-    cluster.retry(|| async { attempt().await.map_err(as_failover) }).await
 }
 
 /// True if a request has a field that the broker's release lacks.

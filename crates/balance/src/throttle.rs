@@ -9,10 +9,11 @@ use indicatif::HumanBytes;
 
 use crate::plan::Move;
 use crate::report::say;
-use crate::survey::{self, Config, Survey, about, retry_through_failover};
+use crate::survey::{self, Config, Survey, about};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::NodeId;
 use klamm_client::admin::configs::{Kind, alter};
+use klamm_client::admin::nodes::retry_through_failover;
 use klamm_client::admin::reassignments::{FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::plan::{Move, named};
 use crate::report::note;
-use crate::survey::{self, Config, Survey, retry_through_failover};
+use crate::survey::{self, Config, Survey};
 use klamm_activity::{Problem, Query};
 use klamm_base::types::NodeId;
 use klamm_client::admin::nodes;
+use klamm_client::admin::nodes::retry_through_failover;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
 

@@ -419,3 +419,66 @@ async fn calls_the_local_controller_without_a_socket() {
     channel.serve_locally(weak);
     assert_eq!(calling_controller(&channel).await.unwrap(), Ok(1));
 }
+
+/// Responds to each RemoveRaftVoter with the next of `script`: its error code, and whether voter 3 is listed afterwards.
+async fn play_controller(server: Server, mut is_listed: bool, script: &[(i16, bool)]) {
+    use kafka_protocol::messages::api_versions_response::ApiVersion;
+    use kafka_protocol::messages::describe_quorum_response::{PartitionData, ReplicaState, TopicData};
+
+    let (mut connection, mut script) = (server.accept().await, script.iter());
+    loop {
+        let (header, _) = connection.request().await;
+        match header.api_key {
+            ApiVersionsRequest::KEY => {
+                let apis = [
+                    (18, 5),
+                    (MetadataRequest::KEY, 12),
+                    (DescribeQuorumRequest::KEY, 2),
+                    (RemoveRaftVoterRequest::KEY, 0),
+                ];
+                let apis =
+                    apis.map(|(key, max)| ApiVersion::default().with_api_key(key).with_max_version(max));
+                connection.answer(&header, &ApiVersionsResponse::default().with_api_keys(apis.into())).await;
+            }
+            MetadataRequest::KEY => connection.answer(&header, &MetadataResponse::default()).await,
+            DescribeQuorumRequest::KEY => {
+                let voter = is_listed.then(|| ReplicaState::default().with_replica_id(3.into()));
+                let log = PartitionData::default().with_current_voters(voter.into_iter().collect());
+                let topics = vec![TopicData::default().with_partitions(vec![log])];
+                connection.answer(&header, &DescribeQuorumResponse::default().with_topics(topics)).await;
+            }
+            _ => {
+                let code;
+                (code, is_listed) = *script.next().unwrap();
+                connection.answer(&header, &RemoveRaftVoterResponse::default().with_error_code(code)).await;
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_removal_of_a_voter_succeeds_only_once_it_is_known_to_be_committed() {
+    let (not_leader, timed_out, denied, not_found) = (6, 7, 31, 127);
+    for (was_listed, script, expected) in [
+        (true, &[(not_leader, true), (0, false)][..], None),
+        (true, &[(not_leader, false), (timed_out, false), (not_found, false)], None),
+        // The description already lacks a voter whose removal is uncommitted.
+        (true, &[(timed_out, false), (denied, false)], Some(denied)),
+        // The only voter, and a mistyped id.
+        (true, &[(not_found, true)], Some(not_found)),
+        (false, &[(not_found, false)], Some(not_found)),
+    ] {
+        let server = Server::bind().await;
+        let bootstrap = cluster::Bootstrap::Brokers(server.address().to_string());
+        let remove = async {
+            let config = client_config::ClientConfig::new(&client_config::from_pairs(&[]), "test").unwrap();
+            let cluster = cluster::Cluster::connect(&bootstrap, config).await.unwrap();
+            admin::nodes::remove_voter(&cluster, 3, uuid::Uuid::nil()).await
+        };
+        let removed = tokio::select! {
+            removed = remove => removed,
+            () = play_controller(server, was_listed, script) => unreachable!(),
+        };
+        assert_eq!(removed.err().map(|failure| failure.code().unwrap().code()), expected, "{script:?}");
+    }
+}

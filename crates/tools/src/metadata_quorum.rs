@@ -1,5 +1,6 @@
 //! `kafka-metadata-quorum.sh`: shows the quorum of controllers, and adds and removes controllers.
 
+use std::io::{self, Write as _};
 use std::path::Path;
 
 use kafka_protocol::messages::describe_quorum_response::{Node, PartitionData as Quorum, ReplicaState};
@@ -8,8 +9,11 @@ use super::options::{ConnectAny, join};
 use super::{Output, Tool};
 use klamm_base::clock::Clock;
 use klamm_base::types::{NodeId, kafka_id, parse_kafka_id};
-use klamm_client::admin::nodes::unregister_controller;
-use klamm_client::admin::nodes::{quorum, remove_voter};
+use klamm_client::admin::configs::{self, Kind};
+use klamm_client::admin::members::{FETCHES_WITHIN_MS, Members};
+use klamm_client::admin::nodes::{
+    AUTO_JOIN, quorum, remove_voter, retry_through_failover, unregister_controller,
+};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_command::table::print_tabbed;
@@ -105,7 +109,7 @@ impl Tool for Options {
                     ))
                 })?;
                 if !dry_run {
-                    remove_voter(&*self.connect.open().await?, controller_id, directory).await?;
+                    remove(&*self.connect.open().await?, controller_id, directory).await?;
                 }
                 let verb = if dry_run { "DRY RUN of removing " } else { "Removed " };
                 writeln!(
@@ -129,6 +133,33 @@ impl Tool for Options {
             }
         }
     }
+}
+
+/// Removes a voter, and warns if it may add itself again.
+async fn remove(cluster: &Cluster, id: NodeId, directory: uuid::Uuid) -> Result<(), Failure> {
+    let (state, _) = retry_through_failover(cluster, || quorum(cluster)).await?;
+    let is_running = Members::of(&state, FETCHES_WITHIN_MS.into()).running.contains(&id);
+    let rejoins = if is_running { auto_joins(cluster, id).await } else { Some(false) };
+    remove_voter(cluster, id, directory).await?;
+    let condition = match rejoins {
+        Some(false) => return Ok(()),
+        Some(true) => "because",
+        None => "if",
+    };
+    writeln!(
+        io::stderr(),
+        "Warning: controller {id} is running, and will add itself to the voters again {condition} it has {AUTO_JOIN}=true. \
+         To remove it permanently, use klamm decommission {id}."
+    )?;
+    Ok(())
+}
+
+/// Returns `None` if the node's configuration cannot be read, as is the case for a dedicated controller.
+async fn auto_joins(cluster: &Cluster, id: NodeId) -> Option<bool> {
+    let configs = configs::describe(cluster, Kind::Broker, &id.to_string()).await.ok()?;
+    let value =
+        configs.iter().find(|config| &*config.name == AUTO_JOIN).and_then(|config| config.value.as_deref());
+    Some(value.is_some_and(|value| value.eq_ignore_ascii_case("true")))
 }
 
 /// The voters, the leader first, and the observers, each with its role.

@@ -228,6 +228,28 @@ fn the_forwarded_removal_of_the_active_controller_reports_its_success() {
 }
 
 #[test]
+fn the_removal_of_a_voter_warns_if_it_will_rejoin() {
+    let layout = Layout::three(Kind::Klamm, Voters::Initial).quick();
+    let mut cluster =
+        Cluster::start(layout.with_node_config(3, "controller.quorum.auto.join.enable", "true"));
+    for (id, rejoins) in [(2, false), (3, true)] {
+        let line = format!(
+            "metadata-quorum --bootstrap-server {} remove-controller --controller-id {id} --controller-directory-id={}",
+            cluster.node(1).address(),
+            cluster.node(id).chosen_directory_id()
+        );
+        cluster.until("a fetch of the voter", |cluster| {
+            let voters = cluster.routes().quorum()?.current_voters;
+            voters.iter().any(|voter| voter.replica_id == id && voter.last_fetch_timestamp > 0).then_some(())
+        });
+        let output = Command::new(binary()).args(line.split(' ')).output().expect("klamm can be started");
+        let has_warned =
+            String::from_utf8_lossy(&output.stderr).contains("will add itself to the voters again because");
+        assert_eq!((output.status.success(), has_warned), (true, rejoins), "{output:?}");
+    }
+}
+
+#[test]
 fn static_voters_can_change_after_the_upgrade() {
     let mut cluster = Cluster::start(Layout::three(Kind::under_test(), Voters::Fixed).quick());
     let leader = cluster.controller();

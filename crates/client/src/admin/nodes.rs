@@ -12,11 +12,15 @@ use crate::cluster::Cluster;
 use crate::failure::{Failure, check, only};
 use crate::text;
 use klamm_activity::{Query, Report, TAG};
+use klamm_base::error::ErrorCode;
 use klamm_base::types::{CLUSTER_METADATA_TOPIC, NodeId};
 use klamm_protocol::messages::UnregisterControllerRequest;
 use klamm_protocol::messages::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResult,
 };
+
+/// Key that makes a running controller add itself to the voters.
+pub const AUTO_JOIN: &str = "controller.quorum.auto.join.enable";
 
 /// Asks a broker for its report; `None` if it runs Apache Kafka or an older klamm.
 pub async fn activity(cluster: &Cluster, node: NodeId, query: &Query) -> Result<Option<Report>, Failure> {
@@ -63,13 +67,51 @@ pub async fn quorum(cluster: &Cluster) -> Result<(Quorum, Vec<Node>), Failure> {
     boxed(cluster).await
 }
 
+/// Repeats a request through a failover of the controller, or the loss of the node that was asked.
+pub async fn retry_through_failover<T, F>(cluster: &Cluster, attempt: impl Fn() -> F) -> Result<T, Failure>
+where
+    F: Future<Output = Result<T, Failure>>,
+{
+    let as_failover = |failure: Failure| {
+        if failure.code() == Some(ErrorCode::RequestTimedOut) {
+            Failure::Refused { code: ErrorCode::NotController, message: failure.to_string() }
+        } else {
+            failure
+        }
+    };
+    cluster.retry(|| async { attempt().await.map_err(as_failover) }).await
+}
+
+/// Removes a voter, and returns once that is committed.
 pub async fn remove_voter(cluster: &Cluster, id: NodeId, directory: uuid::Uuid) -> Result<(), Failure> {
-    let request = RemoveRaftVoterRequest::default()
-        .with_cluster_id(None)
-        .with_voter_id(id)
-        .with_voter_directory_id(directory);
-    let response = cluster.ask_controller(request).await?;
-    check(response.error_code, response.error_message.as_deref())
+    let is_voter = || async {
+        let (state, _) = retry_through_failover(cluster, || quorum(cluster)).await?;
+        let mut voters = state.current_voters.iter();
+        Ok::<_, Failure>(voters.any(|one| (one.replica_id.0, one.replica_directory_id) == (id, directory)))
+    };
+    let remove = || async {
+        let request = RemoveRaftVoterRequest::default()
+            .with_cluster_id(None)
+            .with_voter_id(id)
+            .with_voter_directory_id(directory);
+        let response = cluster.ask_controller(request).await?;
+        check(response.error_code, response.error_message.as_deref())
+    };
+    let was_voter = is_voter().await?;
+    match retry_through_failover(cluster, remove).await {
+        // An attempt whose response was lost has succeeded. Only this error proves the commit: the description of the
+        // quorum includes uncommitted changes. The only voter gets the same error.
+        Err(failure)
+            if failure.code() == Some(ErrorCode::VoterNotFound) && was_voter && !is_voter().await? =>
+        {
+            Ok(())
+        }
+        Err(failure) if failure.is_temporary() => Err(Failure::Failed(format!(
+            "{failure}\nThe removal is unconfirmed, and may still take effect. Start the voters that are down, and then check \
+             with klamm metadata-quorum describe --status."
+        ))),
+        removed => removed,
+    }
 }
 
 pub async fn unregister_broker(cluster: &Cluster, id: NodeId) -> Result<(), Failure> {
