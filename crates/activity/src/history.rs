@@ -84,8 +84,8 @@ impl History {
         }
     }
 
-    /// Lag of a group in the topics that are shown, the oldest first. Times at which a part was not known are left out.
-    pub fn lag(&self, group: &str, is_shown: impl Fn(&str) -> bool) -> Vec<(TimestampMs, i64)> {
+    /// Lag of a group in the topics that are shown, the oldest first; `None` at times at which a part was not known.
+    pub fn lag(&self, group: &str, is_shown: impl Fn(&str) -> bool) -> Vec<(TimestampMs, Option<i64>)> {
         let series = self.lags.get(group).into_iter().flatten().filter(|(topic, _)| is_shown(topic));
         let series: Vec<&VecDeque<i64>> = series.map(|(_, points)| points).collect();
         let point = |(age, at_ms): (usize, &TimestampMs)| {
@@ -93,7 +93,7 @@ impl History {
             parts.peek()?;
             let sum =
                 parts.try_fold(0_i64, |sum, part| (*part != UNKNOWN).then(|| sum.saturating_add(*part)));
-            Some((*at_ms, sum?))
+            Some((*at_ms, sum))
         };
         self.lag_times.iter().rev().enumerate().filter_map(point).rev().collect()
     }
@@ -122,10 +122,10 @@ mod tests {
         for at_ms in (0..=3_600_000).step_by(5_000) {
             history.add_sample(Sample { at_ms, ..Sample::default() });
             history.add_lags(at_ms, lags("g", &[("t", Some(at_ms))]));
-            assert_eq!(history.lag("g", |_| true).last(), Some(&(at_ms, at_ms)));
+            assert_eq!(history.lag("g", |_| true).last(), Some(&(at_ms, Some(at_ms))));
         }
         assert_eq!(history.samples()[0].at_ms, 2_705_000);
-        let every_15_seconds = (2_700_000..=3_600_000).step_by(15_000).map(|at_ms| (at_ms, at_ms));
+        let every_15_seconds = (2_700_000..=3_600_000).step_by(15_000).map(|at_ms| (at_ms, Some(at_ms)));
         assert_eq!(history.lag("g", |_| true), every_15_seconds.collect::<Vec<_>>());
         history.add_sample(Sample { at_ms: 2_710_000, ..Sample::default() });
         assert_eq!(history.samples().len(), 2, "the clock was set back");
@@ -137,8 +137,11 @@ mod tests {
         history.add_lags(0, lags("g", &[("a", Some(1))]));
         history.add_lags(15_000, lags("g", &[("a", Some(2)), ("b", None)]));
         history.add_lags(30_000, lags("g", &[("a", Some(3)), ("b", Some(10))]));
-        assert_eq!(history.lag("g", |_| true), [(0, 1), (30_000, 13)]);
-        assert_eq!(history.lag("g", |topic| topic == "a"), [(0, 1), (15_000, 2), (30_000, 3)]);
+        assert_eq!(history.lag("g", |_| true), [(0, Some(1)), (15_000, None), (30_000, Some(13))]);
+        assert_eq!(
+            history.lag("g", |topic| topic == "a"),
+            [(0, Some(1)), (15_000, Some(2)), (30_000, Some(3))]
+        );
         assert_eq!(history.lag("g", |_| false), []);
         assert_eq!(total(&lags("g", &[("a", Some(2)), ("b", None)])), None);
     }
@@ -151,8 +154,8 @@ mod tests {
         history.add_lags(0, both(Some(1)));
         history.add_lags(15_000, history.gaps(|group| group == "unread"));
         history.add_lags(30_000, both(Some(3)));
-        assert_eq!(history.lag("unread", |_| true), [(0, 1), (30_000, 3)]);
-        assert_eq!(history.lag("deleted", |_| true), [(30_000, 3)]);
+        assert_eq!(history.lag("unread", |_| true), [(0, Some(1)), (15_000, None), (30_000, Some(3))]);
+        assert_eq!(history.lag("deleted", |_| true), [(30_000, Some(3))]);
     }
 
     #[test]
@@ -161,6 +164,9 @@ mod tests {
         history.add_lags(0, lags("z", &[("t", Some(1))]));
         let names = (0..2_000).map(|number| number.to_string()).chain(["z".to_owned()]);
         history.add_lags(15_000, names.flat_map(|group| lags(&group, &[("t", Some(2))])).collect());
-        assert_eq!((history.lags.len(), history.lag("z", |_| true)), (PAIRS_MAX, vec![(0, 1), (15_000, 2)]));
+        assert_eq!(
+            (history.lags.len(), history.lag("z", |_| true)),
+            (PAIRS_MAX, vec![(0, Some(1)), (15_000, Some(2))])
+        );
     }
 }

@@ -195,6 +195,8 @@ pub struct GroupHistory {
     pub events: Vec<GroupEvent>,
     /// Time and lag, summed over the topics that the user may describe; the oldest first.
     pub lag: Vec<(TimestampMs, i64)>,
+    /// Times at which the lag was not known. They are separate from `lag`, which older nodes must be able to parse.
+    pub lag_gaps: Vec<TimestampMs>,
     /// Topics that the members subscribe to by name, whether or not they exist, if the user may describe them.
     pub subscriptions: Vec<String>,
 }

@@ -57,6 +57,23 @@ pub fn closest<'a>(
     Spelling::Name.closest(name, known, edits_max)
 }
 
+/// Returns the existing topic, user or other resource that a name most likely misspells. Names that differ only in digits
+/// are a series, not a typo.
+pub fn similar<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    /// Longer names get no suggestion, as the comparison is quadratic.
+    const NAME_BYTES_MAX: usize = 249;
+    let edits_max = if name.len() < 6 { 1 } else { 2 };
+    let is_series = |other: &str| {
+        let is_kept = |character: &char| !character.is_ascii_digit();
+        name.chars().filter(is_kept).eq(other.chars().filter(is_kept))
+    };
+    let mut candidates: Vec<_> =
+        known.into_iter().filter(|other| name.len() <= NAME_BYTES_MAX && !is_series(other)).collect();
+    // The suggestion must not depend on the order of a response.
+    candidates.sort_unstable();
+    closest(name, candidates, edits_max)
+}
+
 /// A double as Jackson writes it on Java 19 or later: `1.0`, `1.0E7`, and with quotes `"NaN"` and `"Infinity"`.
 pub fn java_double(value: f64) -> String {
     java_binary(value)
@@ -93,6 +110,14 @@ fn java_binary(value: impl LowerExp) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn typos_get_a_suggestion_and_other_names_none() {
+        let known = ["orders", "payments", "events-1"];
+        let meant =
+            ["order", "odrers", "Orders", "orders", "events-2", "users"].map(|name| similar(name, known));
+        assert_eq!(meant, [Some("orders"), Some("orders"), Some("orders"), None, None, None]);
+    }
 
     #[test]
     fn only_one_is_singular() {

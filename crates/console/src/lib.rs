@@ -32,7 +32,7 @@ pub use klamm_activity::problems::Finding;
 pub use query::topics::Summary;
 pub use root::Root;
 pub use routes::{asset, has_path, landing, refusal, wants_json};
-pub use session::{Detail, LabApi, Listener, NodeInfo, Session};
+pub use session::{Detail, LabApi, Listener, NodeInfo, OffsetsTopic, Session};
 
 /// Searches, downloads and SQL queries that run at once. Each has a thread.
 const SCANS_MAX: usize = 4;

@@ -44,6 +44,16 @@ pub enum Detail {
     Bytes,
 }
 
+/// State of `__consumer_offsets`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OffsetsTopic {
+    /// No group has been used yet.
+    Absent,
+    /// A partition has no leader, so its groups have no coordinator.
+    Offline,
+    Online,
+}
+
 /// The user of one request.
 pub trait Session: Send + Sync {
     /// `None` on a broker without logins.
@@ -72,8 +82,8 @@ pub trait Session: Send + Sync {
     /// Problems of the whole cluster, as far as the user may see them.
     fn cluster_problems(&self) -> Vec<Finding>;
 
-    /// True if some groups may have no coordinator.
-    fn lacks_group_coordinator(&self) -> bool;
+    /// The state of `__consumer_offsets`, whether or not the user may describe it.
+    fn offsets_topic(&self) -> OffsetsTopic;
 
     /// The built-in schema registry, if there is one that the user may use.
     fn registry(&self) -> Option<Arc<dyn InProcess>>;

@@ -114,10 +114,6 @@ impl Visit {
         result.map_err(|error| self.warn(format!("Cannot get {what}: {}", error.into().message))).ok()
     }
 
-    pub(crate) fn has_warnings(&self) -> bool {
-        !self.warnings.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
-    }
-
     fn take_warnings(&self) -> Vec<String> {
         std::mem::take(&mut self.warnings.lock().unwrap_or_else(PoisonError::into_inner))
     }

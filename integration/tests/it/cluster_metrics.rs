@@ -189,6 +189,16 @@ fn a_stalled_coordinator_partition_hides_only_its_own_groups() {
     // The number of groups would be too low.
     cluster
         .until("the idle group alone", |cluster| (reported(cluster) == [false, true, false]).then_some(()));
+    let console = cluster.node(node).admin_url();
+    let get = |path: &str| http::call("GET", &format!("{console}{path}"), None).expect("the node answers");
+    let page = cluster.until("the page of the idle group", |_| {
+        Some(get(&format!("/groups/{idle}?format=json"))).filter(|page| page.status == 200)
+    });
+    assert_eq!(page.json()["group"]["coordinator"], node);
+    assert_eq!(get(&format!("/groups/{stalled}")).status, 503);
+    cluster.until("only the paused broker to be unconfirmed", |_| {
+        (get("/?format=json").json()["unconfirmed_brokers"] == serde_json::json!([follower])).then_some(())
+    });
     cluster.thaw(follower);
     cluster.until("all groups", |cluster| (reported(cluster) == [true; 3]).then_some(()));
 }
@@ -204,6 +214,7 @@ fn the_console_does_not_take_a_group_without_a_coordinator_for_absent() {
     let console = cluster.node(survivor).admin_url();
     let get =
         |path| http::call("GET", &format!("{console}{path}?format=json"), None).expect("the node answers");
+    assert_eq!(get("/groups/g").status, 404);
     cluster.kill9(lost);
     cluster.until("a complete sample of two brokers, without a total lag", |_| {
         let overview = get("/").json();

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use kafka_protocol::messages::consumer_group_describe_response::Assignment;
+use kafka_protocol::messages::consumer_group_describe_response::{self, Assignment};
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::list_groups_response::ListedGroup;
@@ -124,25 +124,9 @@ pub async fn list_consumer_groups(
 pub async fn describe(cluster: &Cluster, id: &str) -> Result<Group, Failure> {
     fn boxed<'a>(cluster: &'a Cluster, id: &'a str) -> BoxFuture<'a, Result<Group, Failure>> {
         Box::pin(async move {
-            let group_id = GroupId(text(id));
-            let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![group_id.clone()]);
-            let described = cluster.ask_coordinator(Coordinator::Group, id, request, |response| {
-                let group = only(response.groups, id)?;
-                check(group.error_code, group.error_message.as_deref())?;
-                Ok(group)
-            });
-            let group = match described.await {
-                Err(Failure::Client(ClientError::Unsupported { .. })) => None,
-                Err(failure)
-                    if failure.code().is_some_and(|code| {
-                        matches!(code, ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion)
-                    }) =>
-                {
-                    None
-                }
-                described => Some(described?),
+            let Some(group) = of_type(describe_consumer(cluster, id).await)? else {
+                return describe_classic(cluster, id).await;
             };
-            let Some(group) = group else { return describe_classic(cluster, id).await };
             let members = group.members.into_iter().map(|member| Member {
                 id: member.member_id.to_string(),
                 instance_id: member.instance_id.map(|id| id.to_string()).unwrap_or_default(),
@@ -164,6 +148,31 @@ pub async fn describe(cluster: &Cluster, id: &str) -> Result<Group, Failure> {
         })
     }
     boxed(cluster, id).await
+}
+
+/// Turns the error of a request for one type of group into `None` if the group is missing or has another type.
+pub fn of_type<T>(described: Result<T, Failure>) -> Result<Option<T>, Failure> {
+    match described {
+        Err(
+            Failure::Client(ClientError::Unsupported { .. })
+            | Failure::Refused { code: ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion, .. },
+        ) => Ok(None),
+        described => described.map(Some),
+    }
+}
+
+/// Describes a group of the consumer protocol (KIP-848).
+pub async fn describe_consumer(
+    cluster: &Cluster,
+    id: &str,
+) -> Result<consumer_group_describe_response::DescribedGroup, Failure> {
+    let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(id))]);
+    cluster
+        .ask_coordinator(Coordinator::Group, id, request, |response| {
+            let group = only(response.groups, id)?;
+            check(group.error_code, group.error_message.as_deref()).map(|()| group)
+        })
+        .await
 }
 
 async fn coordinator(cluster: &Cluster, id: &str) -> Result<(NodeId, Option<Address>), Failure> {

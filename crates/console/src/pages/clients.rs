@@ -8,7 +8,6 @@ use serde::Serialize;
 
 use crate::error::Result;
 use crate::query::nodes::{self, Refused};
-use crate::query::similar;
 use crate::query::topics::Summary;
 use crate::ui::format::{UNKNOWN, ago, byte_rate, clipped, compact, duration, number, some};
 use crate::ui::layout::Section;
@@ -16,6 +15,7 @@ use crate::ui::{self, Paging, Tone};
 use crate::visit::Visit;
 use klamm_activity::explain::connection::OUTDATED;
 use klamm_activity::{Client, Query, Report};
+use klamm_base::text::similar;
 use klamm_base::types::{NodeId, TimestampMs};
 
 /// Age up to which a throttle is shown.

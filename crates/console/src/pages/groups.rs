@@ -1,6 +1,6 @@
 //! `/groups`: groups of all types, with their lag.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use axum::response::Response;
 use maud::{Markup, html};
@@ -34,6 +34,8 @@ pub(super) struct Row {
     is_lag_partial: bool,
     /// Time and lag.
     lag_history: Vec<(TimestampMs, i64)>,
+    /// Times at which the lag was not known.
+    lag_gaps: Vec<TimestampMs>,
 }
 
 impl Row {
@@ -47,6 +49,7 @@ impl Row {
             topics: positions.into_iter().map(|position| position.topic).collect(),
             lag,
             lag_history: Vec::new(),
+            lag_gaps: Vec::new(),
         }
     }
 }
@@ -57,15 +60,23 @@ pub(super) fn history(reports: &[Report], id: &str) -> GroupHistory {
     for history in reports.iter().flat_map(|report| &report.groups).filter(|history| history.group == id) {
         merged.events.extend_from_slice(&history.events);
         merged.lag.extend_from_slice(&history.lag);
+        merged.lag_gaps.extend_from_slice(&history.lag_gaps);
         merged.subscriptions.extend_from_slice(&history.subscriptions);
     }
     merged.events.sort_by_key(|event| event.at_ms);
     merged.lag.sort_unstable();
+    merged.lag_gaps.sort_unstable();
     merged
 }
 
-pub(super) fn lag_points(history: &[(TimestampMs, i64)]) -> Vec<(TimestampMs, Option<f64>)> {
-    history.iter().map(|(at_ms, lag)| (*at_ms, Some(*lag as f64))).collect()
+pub(super) fn lag_points(
+    history: &[(TimestampMs, i64)],
+    gaps: &[TimestampMs],
+) -> Vec<(TimestampMs, Option<f64>)> {
+    let known = history.iter().map(|(at_ms, lag)| (*at_ms, Some(*lag as f64)));
+    // A former and a new coordinator can both have a point at one time. The known value replaces the gap.
+    let points: BTreeMap<_, _> = gaps.iter().map(|at_ms| (*at_ms, None)).chain(known).collect();
+    points.into_iter().collect()
 }
 
 #[derive(Serialize)]
@@ -115,7 +126,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Response> {
     let query = Query { refusals: true, groups: ids.collect(), ..Query::default() };
     let (mut rows, reports) = tokio::join!(measure(visit, &groups), nodes::reports(visit, &query));
     for row in &mut rows {
-        row.lag_history = history(&reports, &row.group.id).lag;
+        GroupHistory { lag: row.lag_history, lag_gaps: row.lag_gaps, .. } = history(&reports, &row.group.id);
     }
     let refused = nodes::refusals(&reports).into_iter().filter(|refused| {
         let is_of_metadata = refused.refusal.api == "Metadata" && refused.refusal.topic.is_some();
@@ -165,16 +176,37 @@ pub(super) fn lag_text(lag: Option<i64>, is_partial: bool) -> Markup {
 
 pub(super) fn table(rows: &[Row], sort: Option<Sort<'_>>) -> Markup {
     let rows = html! {
-        @for Row { group, topics, lag, is_lag_partial, lag_history } in rows {
+        @for Row { group, topics, lag, is_lag_partial, lag_history, lag_gaps } in rows {
             tr {
                 td.name { (ui::group_link(&group.id)) }
                 td { (group.kind) @if !group.consumes() { " (" (clipped(&group.protocol_type, 30)) ")" } }
                 td { (state_badge(&group.state)) }
                 td.name { (some(topics, 2)) }
                 td.number { (group.coordinator) }
-                td.number { (sparkline(&lag_points(lag_history))) (lag_text(*lag, *is_lag_partial)) }
+                td.number { (sparkline(&lag_points(lag_history, lag_gaps))) (lag_text(*lag, *is_lag_partial)) }
             }
         }
     };
     ui::sorted_table("Groups", &["Id", "Type", "State", "Topics", "#Coordinator", "#Lag"], sort, &rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chart_has_a_gap_where_no_coordinator_knew_the_lag() {
+        let report = |lag: &[_], gaps: &[_]| {
+            let (group, lag, lag_gaps) = ("g".to_owned(), lag.to_vec(), gaps.to_vec());
+            Report {
+                groups: vec![GroupHistory { group, lag, lag_gaps, ..GroupHistory::default() }],
+                ..Report::default()
+            }
+        };
+        let merged = history(&[report(&[(2, 7)], &[3]), report(&[(0, 5)], &[1, 2])], "g");
+        assert_eq!(
+            lag_points(&merged.lag, &merged.lag_gaps),
+            [(0, Some(5.0)), (1, None), (2, Some(7.0)), (3, None)]
+        );
+    }
 }

@@ -19,7 +19,7 @@ use crate::visit::Visit;
 use klamm_activity::explain::connection::OUTDATED;
 use klamm_activity::problems::Finding;
 use klamm_activity::{Query, Report, Sample};
-use klamm_base::types::TimestampMs;
+use klamm_base::types::{NodeId, TimestampMs};
 use klamm_security::acl::{Operation, ResourceType};
 
 /// Age up to which a refusal is a current problem.
@@ -42,6 +42,8 @@ struct Overview {
     health: Tone,
     problems: Vec<Problem>,
     brokers: Vec<Broker>,
+    /// Unfenced brokers that sent no report. A failed broker stays unfenced until a controller notices it.
+    unconfirmed_brokers: Vec<NodeId>,
     /// Without the internal ones.
     topics: usize,
     partitions: usize,
@@ -141,16 +143,17 @@ fn history(reports: &[Report]) -> Vec<Sum> {
 pub(crate) async fn page(visit: &Visit) -> Result<Response> {
     // Unlike other pages, `/` has always ignored parameters, such as those of uptime checks.
     let query = Query { clients: true, refusals: true, history: true, ..Query::default() };
-    let (brokers, groups, reports) =
-        tokio::join!(nodes::brokers(visit), groups::list(visit), nodes::reports(visit, &query));
+    let (brokers, reports) = tokio::join!(nodes::brokers(visit), nodes::reports(visit, &query));
+    // ListGroups can wait for a failed replica, which would delay the other requests of its connection.
+    let groups = groups::list(visit).await;
     let ((cluster_id, brokers), topics, mut refusals) =
         (brokers?, visit.session.topics(), nodes::refusals(&reports));
     clients::check_topics(&mut refusals, &topics);
     let mut problems: Vec<_> = visit.session.cluster_problems().into_iter().map(cluster_problem).collect();
-    for broker in brokers
-        .iter()
-        .filter(|broker| !broker.is_fenced && reports.iter().all(|report| report.node != broker.id))
-    {
+    let is_silent =
+        |broker: &&Broker| !broker.is_fenced && reports.iter().all(|report| report.node != broker.id);
+    let unconfirmed_brokers: Vec<_> = brokers.iter().filter(is_silent).map(|broker| broker.id).collect();
+    for broker in brokers.iter().filter(is_silent) {
         problems.push(Problem {
             severity: Tone::Warning,
             title: format!("No report from node {}", broker.id),
@@ -166,8 +169,8 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
     problems.sort_by_key(|problem| problem.severity);
     let own = || topics.iter().filter(|topic| !topic.is_internal);
     let clients = reports.iter().flat_map(|report| &report.clients);
-    let lacks_leaders = topics.iter().any(|topic| topic.offline_partitions > 0)
-        || brokers.iter().filter(|broker| !broker.is_fenced).count() > reports.len();
+    let lacks_leaders =
+        topics.iter().any(|topic| topic.offline_partitions > 0) || !unconfirmed_brokers.is_empty();
     let overview = Overview {
         cluster_id,
         health: problems
@@ -177,6 +180,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
             .unwrap_or(Tone::Good),
         problems,
         brokers,
+        unconfirmed_brokers,
         topics: own().count(),
         partitions: own().map(|topic| topic.partitions).sum(),
         groups: groups.len(),
@@ -230,7 +234,7 @@ fn first_record(visit: &Visit, endpoint: &Endpoint) -> Markup {
 }
 
 fn render(visit: &Visit, overview: &Overview) -> Markup {
-    let Overview { brokers, problems, endpoints, .. } = overview;
+    let Overview { brokers, unconfirmed_brokers, problems, endpoints, .. } = overview;
     let live = brokers.iter().filter(|broker| !broker.is_fenced).count();
     let health = match overview.health {
         Tone::Bad => "Critical",
@@ -242,7 +246,10 @@ fn render(visit: &Visit, overview: &Overview) -> Markup {
         (ui::live(visit, &html! {
             (ui::stats(&[
                 ("Status", ui::badge(overview.health, health)),
-                ("Brokers online", html! { (live) " of " (brokers.len()) }),
+                ("Brokers online", html! {
+                    (live) " of " (brokers.len())
+                    @if !unconfirmed_brokers.is_empty() { " " (ui::badge(Tone::Warning, &format!("{} unconfirmed", unconfirmed_brokers.len()))) }
+                }),
                 ("Topics", html! { (number(overview.topics)) }),
                 ("Partitions", html! { (number(overview.partitions)) }),
                 ("Groups", html! { (number(overview.groups)) }),

@@ -6,8 +6,10 @@ use serde::Serialize;
 
 use super::nodes::ask_each;
 use super::topics::{self, Topic};
+use crate::session::OffsetsTopic;
 use crate::visit::Visit;
 use klamm_base::types::{NodeId, Offset, TopicPartition};
+use klamm_client::cluster::Coordinator;
 use klamm_client::failure::Failure;
 use klamm_client::groups::{self, ByGroup};
 use klamm_security::acl::{Operation, ResourceType};
@@ -44,7 +46,7 @@ impl Group {
 
 /// The groups that the user may describe, by id.
 pub(crate) async fn list(visit: &Visit) -> Vec<Group> {
-    if visit.session.lacks_group_coordinator() {
+    if visit.session.offsets_topic() == OffsetsTopic::Offline {
         visit.warn("Cannot get all groups: a partition of __consumer_offsets has no leader.".to_owned());
     }
     let listed = ask_each(visit, visit.cluster.node_ids(), "the groups", |node| {
@@ -62,6 +64,31 @@ pub(crate) async fn list(visit: &Visit) -> Vec<Group> {
         }
     }
     groups.into_values().collect()
+}
+
+/// Asks only the group's own partition of `__consumer_offsets`. A list fails if any partition of a broker stalls.
+pub(crate) async fn find(visit: &Visit, id: &str) -> Result<Option<Group>, Failure> {
+    // Looking for a coordinator would create the topic.
+    if visit.session.offsets_topic() == OffsetsTopic::Absent {
+        return Ok(None);
+    }
+    let cluster = &visit.cluster;
+    let classic = groups::of_type(groups::describe_any_classic(cluster, id).await)?;
+    // Before version 6, a missing group is dead.
+    let (kind, protocol_type, state) =
+        if let Some(found) = classic.filter(|found| &*found.group_state != "Dead") {
+            ("classic", found.protocol_type.to_string(), found.group_state.to_string())
+        } else if let Some(found) = groups::of_type(groups::describe_consumer(cluster, id).await)? {
+            ("consumer", "consumer".to_owned(), found.group_state.to_string())
+        } else if let Some(found) = groups::of_type(groups::share::describe(cluster, id).await)? {
+            ("share", "share".to_owned(), found.group_state.to_string())
+        } else if let Some(found) = groups::of_type(groups::describe_streams(cluster, id).await)? {
+            ("streams", "streams".to_owned(), found.group_state)
+        } else {
+            return Ok(None);
+        };
+    let coordinator = cluster.retry(|| cluster.find_coordinator(Coordinator::Group, id)).await?;
+    Ok(Some(Group { id: id.to_owned(), kind: kind.to_owned(), protocol_type, state, coordinator }))
 }
 
 /// Committed offset, or the start offset of a share group with the lag that its leader reports.

@@ -8,10 +8,10 @@ use serde::Serialize;
 use uuid::Uuid;
 
 use super::nodes::ask_each;
-use super::similar;
 use crate::error::{Error, Result};
 use crate::visit::Visit;
 use klamm_base::error::ErrorCode;
+use klamm_base::text::similar;
 use klamm_base::types::{NodeId, Offset, TimestampMs, TopicPartition};
 use klamm_client::admin::configs::{self, Kind};
 use klamm_client::admin::nodes::log_dirs;

@@ -175,6 +175,11 @@ pub struct TopicImage {
 }
 
 impl TopicImage {
+    /// True if a partition has no leader.
+    pub fn has_offline_partition(&self) -> bool {
+        self.partitions().any(|(_, partition)| partition.leader == NO_LEADER)
+    }
+
     /// Partitions by number, from 0.
     pub fn partitions(&self) -> impl Iterator<Item = (i32, &PartitionImage)> {
         self.partitions.iter().map(|(number, partition)| (*number, partition))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
@@ -15,7 +16,7 @@ use klamm_activity::history::{self, Lags};
 use klamm_activity::traffic::per_second;
 use klamm_activity::{SAMPLE_INTERVAL_MS, Sample};
 use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
-use klamm_base::types::{Offset, TimestampMs, TopicPartition};
+use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, Offset, TimestampMs, TopicPartition};
 use klamm_metadata::Image;
 
 /// Time for reading the committed offsets, and then again for the share groups. Both end before the next sample.
@@ -70,8 +71,11 @@ impl Sampler {
         if now_ms >= self.lag_due_ms {
             self.sample_lag(broker, at_ms, now_ms).await;
         }
-        let lag = self.lag.filter(|_| !broker.lacks_group_coordinator());
-        let brokers = broker.metadata.image().brokers.values().filter(|one| !one.fenced).count();
+        let image = broker.metadata.image();
+        // No broker reports the groups of a partition without a leader.
+        let offsets = image.topics.get(CONSUMER_OFFSETS_TOPIC);
+        let lag = self.lag.filter(|_| !offsets.is_some_and(|topic| topic.has_offline_partition()));
+        let brokers = image.brokers.values().filter(|one| !one.fenced).count();
         let sample =
             Sample { at_ms, records_in_per_second, bytes_in_per_second, bytes_out_per_second, lag, brokers };
         broker.activity.history.lock().add_sample(sample);
@@ -81,9 +85,9 @@ impl Sampler {
         let image = broker.metadata.image();
         let survey = Survey::of(&broker.groups, &image, Instant::now() + READ_TIMEOUT).await;
         let mut positions = committed_positions(&survey, &image);
-        let (shared, silent) = read_share_groups(broker, &survey).await;
-        let pause_ms =
-            (survey.listed.len() + shared.len()) * REQUEST_PAUSE_MS + positions.len() * OFFSET_PAUSE_MS;
+        let requests = AtomicUsize::new(survey.listed.len());
+        let (shared, silent) = read_share_groups(broker, &survey, &requests).await;
+        let pause_ms = requests.into_inner() * REQUEST_PAUSE_MS + positions.len() * OFFSET_PAUSE_MS;
         self.lag_due_ms = now_ms + super::count(pause_ms);
         positions.extend(shared);
         let mut lags = lags(broker, positions).await;
@@ -114,12 +118,17 @@ fn committed_positions(survey: &Survey, image: &Image) -> Vec<Position> {
     positions
 }
 
-/// Returns the positions of the share groups, and the groups whose coordinators did not respond in time.
-async fn read_share_groups(broker: &BrokerHandles, survey: &Survey) -> (Vec<Position>, BTreeSet<Arc<str>>) {
+/// Returns the positions of the share groups, and the groups whose coordinators did not respond in time. Adds all
+/// requests for partitions to `requests`, as those that time out cost the same.
+async fn read_share_groups(
+    broker: &BrokerHandles,
+    survey: &Survey,
+    requests: &AtomicUsize,
+) -> (Vec<Position>, BTreeSet<Arc<str>>) {
     let shared = survey.listed.iter().filter(|group| group.group_type == "share");
     let mut silent: BTreeSet<_> = shared.map(|group| Arc::clone(&group.group_id)).collect();
     let asked = stream::iter(silent.clone())
-        .map(|group_id| async move { Some((share_positions(broker, &group_id).await?, group_id)) });
+        .map(|group_id| async move { Some((share_positions(broker, &group_id, requests).await?, group_id)) });
     let responses: Vec<_> =
         asked.buffer_unordered(CONCURRENT_SHARE_GROUPS).take_until(sleep(READ_TIMEOUT)).collect().await;
     let mut positions = Vec::new();
@@ -143,12 +152,17 @@ async fn lags(broker: &BrokerHandles, positions: Vec<Position>) -> Lags {
     lags
 }
 
-async fn share_positions(broker: &BrokerHandles, group_id: &Arc<str>) -> Option<Vec<Position>> {
+async fn share_positions(
+    broker: &BrokerHandles,
+    group_id: &Arc<str>,
+    requests: &AtomicUsize,
+) -> Option<Vec<Position>> {
     let initialized = share_offsets::initialized(broker, group_id).await.ok()?;
     let mut all = Vec::new();
     for (id, indexes) in initialized {
         all.extend(indexes.into_iter().map(|index| (id, index)));
     }
+    requests.fetch_add(all.len(), Ordering::Relaxed);
     let summaries = share_offsets::summaries(broker, group_id, all.clone()).await;
     let image = broker.metadata.image();
     let position = |(id, partition)| {

@@ -27,7 +27,7 @@ use crate::quota::Quotas;
 use crate::telemetry::Telemetry;
 use klamm_base::clock::Clock;
 use klamm_base::metrics::Metrics;
-use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, NodeId};
+use klamm_base::types::NodeId;
 use klamm_client::ControllerChannel;
 use klamm_client::security::PeerSecurity;
 use klamm_config::kafka_version::Release;
@@ -37,7 +37,6 @@ use klamm_coordinator::transaction::coordinator::TransactionCoordinator;
 use klamm_coordinator::transaction::markers::MarkerSink;
 use klamm_log::LogManager;
 use klamm_metadata::Metadata;
-use klamm_metadata::image::NO_LEADER;
 use klamm_remote::RemoteStorage;
 use klamm_replication::manager::ReplicaManager;
 use klamm_security::principal::Principal;
@@ -115,13 +114,6 @@ pub struct BrokerHandles {
 }
 
 impl BrokerHandles {
-    /// True if a partition of `__consumer_offsets` has no leader, so that no broker reports its groups.
-    pub fn lacks_group_coordinator(&self) -> bool {
-        let image = self.metadata.image();
-        let topic = image.topics.get(CONSUMER_OFFSETS_TOPIC);
-        topic.is_some_and(|topic| topic.partitions().any(|(_, partition)| partition.leader == NO_LEADER))
-    }
-
     /// True if the transaction coordinator has to verify the first batch of a transaction in a partition, when the
     /// producer adds partitions implicitly.
     pub(crate) fn verifies_transactions(&self) -> bool {

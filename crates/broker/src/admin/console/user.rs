@@ -12,11 +12,11 @@ use hyper_util::service::TowerToHyperService;
 use super::Served;
 use crate::admin::Admin;
 use crate::admin::lease::Lease;
-use klamm_base::types::{TimestampMs, is_internal_topic};
+use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, TimestampMs, is_internal_topic};
 use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
-use klamm_console::{Detail, Finding, LabApi, Session, Summary};
+use klamm_console::{Detail, Finding, LabApi, OffsetsTopic, Session, Summary};
 use klamm_log::Partition;
 use klamm_metadata::TopicImage;
 use klamm_registry_client::InProcess;
@@ -73,8 +73,12 @@ impl Session for User {
         problems::of_cluster(&self.admin.broker, &|kind, name| self.may(Operation::Describe, (kind, name)))
     }
 
-    fn lacks_group_coordinator(&self) -> bool {
-        self.admin.broker.lacks_group_coordinator()
+    fn offsets_topic(&self) -> OffsetsTopic {
+        match self.admin.broker.metadata.image().topics.get(CONSUMER_OFFSETS_TOPIC) {
+            None => OffsetsTopic::Absent,
+            Some(topic) if topic.has_offline_partition() => OffsetsTopic::Offline,
+            Some(_) => OffsetsTopic::Online,
+        }
     }
 
     fn topics_with(&self, detail: Detail) -> Vec<Summary> {

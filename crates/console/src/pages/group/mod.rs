@@ -15,7 +15,7 @@ use super::groups::{history, lag_points, lag_text, state_badge};
 use crate::error::{Error, Result};
 use crate::form::{group_path, topic_path, url};
 use crate::query::groups::{self, Commits, Group, Logs, Member, Position, total_lag};
-use crate::query::{nodes, similar, topics, transactions};
+use crate::query::{nodes, topics, transactions};
 use crate::ui::chart::chart;
 use crate::ui::format::{UNKNOWN, clipped, compact, number, optional, some, time};
 use crate::ui::layout::{Done, Section};
@@ -23,6 +23,7 @@ use crate::ui::{self, Paging, Tone};
 use crate::visit::Visit;
 use diagnosis::{Doubt, Facts, Finding};
 use klamm_activity::{GroupEvent, Query, Refusal};
+use klamm_base::text::similar;
 use klamm_base::types::{Offset, TimestampMs, TopicPartition};
 use klamm_client::offsets::LATEST;
 use klamm_client::reader::Outcome;
@@ -46,6 +47,8 @@ struct Page {
     /// True if partitions with records are left out, as they have no commit.
     is_lag_partial: bool,
     lag_history: Vec<(TimestampMs, i64)>,
+    /// Times at which the lag was not known.
+    lag_gaps: Vec<TimestampMs>,
     members: Vec<Member>,
     partitions: Vec<Position>,
     #[serde(flatten)]
@@ -56,13 +59,10 @@ struct Page {
 
 async fn find(visit: &Visit, id: &str) -> Result<Option<Group>> {
     visit.require(Operation::Describe, (ResourceType::Group, id))?;
-    let found = groups::list(visit).await.into_iter().find(|group| group.id == id);
-    if found.is_none() && visit.has_warnings() {
-        return Err(Error::unavailable(format!(
-            "Cannot tell whether group {id:?} exists, as a node does not respond. Try again."
-        )));
-    }
-    Ok(found)
+    groups::find(visit, id).await.map_err(|failure| {
+        let Error { status, message } = failure.into();
+        Error::new(status, format!("Cannot get group {id:?} from its coordinator: {message}"))
+    })
 }
 
 fn absent(id: &str) -> Error {
@@ -190,7 +190,7 @@ pub(crate) async fn page(visit: &Visit, id: &str) -> Result<Response> {
     let is_lag_partial = logs.is_lag_partial(&positions);
     let (diagnosis, lag) = (facts.findings(), total_lag(&positions));
     let paging = Paging::cut(visit, &mut positions)?;
-    let (lag_history, events) = (history.lag, history.events);
+    let (lag_history, lag_gaps, events) = (history.lag, history.lag_gaps, history.events);
     let page = Page {
         group,
         assignor,
@@ -198,6 +198,7 @@ pub(crate) async fn page(visit: &Visit, id: &str) -> Result<Response> {
         lag,
         is_lag_partial,
         lag_history,
+        lag_gaps,
         members,
         partitions: positions,
         paging,
@@ -313,7 +314,7 @@ fn render(visit: &Visit, id: &str, page: &Page) -> Markup {
             }
             @if !page.diagnosis.is_empty() { (ui::card("Why is a consumer idle?", &diagnosis)) }
             @if let Some(group) = &page.group {
-                @if group.consumes() && (page.lag.is_some() || !page.lag_history.is_empty()) { (chart("Lag", &[("Records", &lag_points(&page.lag_history))], compact)) }
+                @if group.consumes() && (page.lag.is_some() || !page.lag_history.is_empty()) { (chart("Lag", &[("Records", &lag_points(&page.lag_history, &page.lag_gaps))], compact)) }
                 @if !page.members.is_empty() { (ui::card("Members", &members(page))) }
                 @if page.paging.total > 0 { (ui::card("Offsets", &offsets(visit, group, page))) }
                 (ui::card("Rebalance timeline", &timeline(&page.events)))

@@ -72,7 +72,9 @@ impl<'a> Errors<'a> {
         let by_id = || image.topics.by_id(place.topic_id).map(|topic| &*topic.name);
         let topic = place.topic.filter(|name| !name.is_empty()).or_else(by_id);
         // Tools look for the registry's topic, which the first schema creates with the settings that it needs.
-        if code == ErrorCode::UnknownTopicOrPartition && topic == Some(klamm_registry::TOPIC) {
+        if (context.api, code, topic)
+            == ("Metadata", ErrorCode::UnknownTopicOrPartition, Some(klamm_registry::TOPIC))
+        {
             return;
         }
         let group = place.group.or(self.subject.group.as_deref());

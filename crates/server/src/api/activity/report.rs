@@ -174,12 +174,13 @@ async fn of_group(context: &Context, group_id: &str) -> Option<GroupHistory> {
         event: note.event.to_owned(),
         cause: note.cause,
     });
+    let lags = broker.activity.history.lock().lag(group_id, sees);
     let history = GroupHistory {
         group: group_id.to_owned(),
         events: events.collect(),
-        lag: broker.activity.history.lock().lag(group_id, sees),
+        lag: lags.iter().filter_map(|(at_ms, lag)| Some((*at_ms, (*lag)?))).collect(),
+        lag_gaps: lags.iter().filter(|(_, lag)| lag.is_none()).map(|(at_ms, _)| *at_ms).collect(),
         subscriptions: shown.map(|topic| text::name(topic)).collect(),
     };
-    (!history.events.is_empty() || !history.lag.is_empty() || !history.subscriptions.is_empty())
-        .then_some(history)
+    (!history.events.is_empty() || !lags.is_empty() || !history.subscriptions.is_empty()).then_some(history)
 }

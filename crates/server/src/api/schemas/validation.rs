@@ -9,7 +9,6 @@ use crate::node::BrokerHandles;
 use klamm_base::error::ErrorCode;
 use klamm_config::schemas::SchemaValidation;
 use klamm_log::AppendError;
-use klamm_metadata::image::NO_LEADER;
 use klamm_protocol::batch::{BatchError, BatchView, RecordRef, Records};
 use klamm_registry::{Part, Registry, Strategy, TOPIC, Validation, Violation};
 use klamm_registry_server::Unavailable;
@@ -74,18 +73,13 @@ pub(in crate::api) async fn check(
     }
     let registry = if let Some(earlier) = &catch_up.0 {
         earlier.clone()
-    } else if is_offline(broker) {
+    } else if broker.metadata.image().topics.get(TOPIC).is_some_and(|topic| topic.has_offline_partition()) {
         // Waiting would keep the request's memory from the producers of other topics.
         return Err(unavailable(true, &format_args!("topic {TOPIC} has no leader.")));
     } else {
         catch_up.0.insert(server.caught_up(CATCH_UP_TIMEOUT).await).clone()
     };
     against(registry.map_err(|error| unavailable(error.is_temporary, &error))?).await?.0
-}
-
-fn is_offline(broker: &BrokerHandles) -> bool {
-    let image = broker.metadata.image();
-    image.topics.get(TOPIC).and_then(|topic| topic.partition(0)).is_some_and(|one| one.leader == NO_LEADER)
 }
 
 /// Whether a newer state of the registry could change a result.
