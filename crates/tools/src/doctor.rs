@@ -411,8 +411,11 @@ impl Obstacle {
                 "Start the broker, or use its port: a container has to publish it (docker run -p 9092:9092)"
                     .to_owned()
             }
-            Self::Unreachable(_) | Self::Silent => {
-                "Check the address, and that no firewall blocks the port".to_owned()
+            Self::Unreachable(_) => "Check the address, and that no firewall blocks the port".to_owned(),
+            Self::Silent => {
+                "If a node runs there, read its log: it does not respond until it has joined its cluster. Otherwise check the \
+                 address, and that no firewall blocks the port"
+                    .to_owned()
             }
             Self::Closed => {
                 "Use the port of a broker; in a container it has to listen on all addresses: start klamm with --listen \
