@@ -9,7 +9,7 @@ use klamm_base::error::ErrorCode;
 use klamm_base::platform::Interrupts;
 use klamm_base::types::NodeId;
 use klamm_client::failure::Failure;
-use klamm_command::{Connect, Output, Run, Subcommand, exit_by, size};
+use klamm_command::{Connect, Output, Run, Subcommand, exit_by, size, warn_of_low_throttle};
 
 const REBALANCE: &str = "rebalance";
 const DECOMMISSION: &str = "decommission";
@@ -111,6 +111,7 @@ async fn supervise(
     moving: &Moving,
     command: impl Future<Output = Result<(), Failure>>,
 ) -> Result<(), Failure> {
+    warn_of_low_throttle(moving.throttle);
     let mut signals = Interrupts::new()?;
     let ended = tokio::select! {
         ended = Box::pin(command) => ended,

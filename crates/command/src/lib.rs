@@ -103,6 +103,19 @@ pub fn size(text: &str) -> Result<u64, String> {
         .ok_or_else(|| "expected a positive size such as 4096, 500K, 100M or 2G".to_owned())
 }
 
+/// Warns of a `--throttle` that is so low that it was probably meant in megabytes.
+pub fn warn_of_low_throttle(bytes_per_second: Option<u64>) {
+    const PLAUSIBLE_MIN: u64 = 1 << 10;
+    if let Some(rate) = bytes_per_second.filter(|rate| (1..PLAUSIBLE_MIN).contains(rate)) {
+        let meant = rate << 20;
+        // A closed standard error has no reader.
+        let _ = writeln!(
+            io::stderr(),
+            "Warning: --throttle {rate} allows only {rate} bytes per second. For {rate} MiB per second, use --throttle {meant}."
+        );
+    }
+}
+
 /// Joins values with a separator.
 pub fn join<T: ToString>(values: impl IntoIterator<Item = T>, separator: &str) -> String {
     values.into_iter().map(|value| value.to_string()).collect::<Vec<_>>().join(separator)

@@ -8,6 +8,7 @@ use kafka_protocol::messages::DeleteAclsRequest;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 
 use super::options::{ConnectAny, join};
+use super::users::Users;
 use super::{Output, Tool};
 use klamm_client::admin::access::{self, ANY};
 use klamm_client::cluster::Cluster;
@@ -168,6 +169,13 @@ impl Options {
             return Err(Failure::Usage("--add needs --allow-principal or --deny-principal".to_owned()));
         }
         let cluster = self.connect.open().await?;
+        if self.add {
+            let users = Users::of(&cluster).await;
+            let principals = self.allow_principal.iter().chain(&self.deny_principal);
+            for name in principals.filter_map(|principal| principal.trim().strip_prefix("User:")) {
+                users.warn_of_typo(name)?;
+            }
+        }
         for (resource, entries) in acls {
             if self.add {
                 add(&cluster, &resource, entries, output).await?;

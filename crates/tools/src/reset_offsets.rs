@@ -199,6 +199,23 @@ impl Target {
     }
 }
 
+/// Warns that a reset is about a group that does not exist, which is valid before its first consumer starts.
+pub(crate) fn warn_of_missing_group(kind: &str, group: &str) -> io::Result<()> {
+    writeln!(
+        io::stderr(),
+        "Warning: there is no {kind} group {group:?}, so setting its offsets creates it. If you meant an existing group, check \
+         the name with klamm groups --list."
+    )
+}
+
+/// Explains Kafka's message about an empty partition, which it also prints for one that has only older records.
+pub(crate) fn warn_of_skipped_records(partition: &TopicPartition) -> io::Result<()> {
+    writeln!(
+        io::stderr(),
+        "Warning: {partition} has records, but none at or after that time. The group would skip them all."
+    )
+}
+
 /// Offsets at a timestamp. Where no record is as new, the end of the log.
 pub(crate) async fn offsets_at(
     cluster: &Cluster,
@@ -225,9 +242,15 @@ pub(crate) async fn offsets_at(
             "\nWarn: Partition {id} from topic {topic} is empty. Falling back to latest known offset."
         )?;
     }
-    let ends = without_records.into_iter().map(|partition| (partition, LATEST));
-    for (partition, end) in list_offsets(cluster, ends).await? {
-        plan.insert(partition, Committed { offset: end?.offset, leader_epoch: None });
+    let all_at =
+        |time| list_offsets(cluster, without_records.iter().map(move |partition| (partition.clone(), time)));
+    let (starts, ends) = (all_at(EARLIEST).await?, all_at(LATEST).await?);
+    for partition in without_records {
+        let end = ends[&partition].clone()?.offset;
+        if starts[&partition].clone()?.offset < end {
+            warn_of_skipped_records(&partition)?;
+        }
+        plan.insert(partition, Committed { offset: end, leader_epoch: None });
     }
     Ok(plan)
 }

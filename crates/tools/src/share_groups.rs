@@ -8,7 +8,7 @@ use kafka_protocol::messages::share_group_describe_response::{DescribedGroup, Me
 use kafka_protocol::messages::{DeleteShareGroupOffsetsRequest, GroupId, TopicName};
 
 use super::options::{Connect, join};
-use super::reset_offsets::{Reset, csv, print_plans};
+use super::reset_offsets::{Reset, csv, print_plans, warn_of_missing_group};
 use super::{Output, Tool};
 use klamm_base::error::ErrorCode;
 use klamm_client::cluster::{Cluster, Coordinator};
@@ -168,7 +168,8 @@ impl Options {
                 return Err(Failure::Reported(1));
             }
             Err(failure) if failure.code() != Some(ErrorCode::GroupIdNotFound) => return Err(failure),
-            _ => {}
+            Err(_) => warn_of_missing_group("share", group)?,
+            Ok(_) => {}
         }
         let start = |offset: ShareOffset| Committed { offset: offset.start, leader_epoch: None };
         let current = match offsets(cluster, group).await {

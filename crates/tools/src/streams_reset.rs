@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use super::options::join;
-use super::reset_offsets::{Target, read_csv};
+use super::reset_offsets::{Target, read_csv, warn_of_missing_group, warn_of_skipped_records};
 use super::{FAILED, Output, Tool};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, TopicPartition};
@@ -101,7 +101,9 @@ impl Options {
     async fn remove_members(&self, cluster: &Cluster, output: Output<'_>) -> Result<(), Failure> {
         let group = &self.application_id;
         let members = match describe(cluster, group).await {
-            Err(failure) if failure.code() == Some(ErrorCode::GroupIdNotFound) => return Ok(()),
+            Err(failure) if failure.code() == Some(ErrorCode::GroupIdNotFound) => {
+                return Ok(warn_of_missing_group("consumer", group)?);
+            }
             described => described?.members,
         };
         if members.is_empty() {
@@ -233,6 +235,9 @@ impl Options {
                         "Partition {} from topic {} is empty, without a committed record. Falling back to latest known offset.",
                         partition.partition, partition.topic
                     )?;
+                    if start < end {
+                        warn_of_skipped_records(partition)?;
+                    }
                 }
                 if offset < 0 { end } else { offset }
             } else {

@@ -7,6 +7,7 @@ pub(crate) mod scram;
 use std::path::PathBuf;
 
 use super::options::{ConnectAny, join};
+use super::users::Users;
 use super::{Output, Tool};
 use changes::Changes;
 use klamm_client::admin::configs::{self, Kind, source_name};
@@ -152,10 +153,23 @@ impl Tool for Options {
         let changes =
             Changes::new(self.add_config.as_deref(), self.add_config_file.as_deref(), &self.delete_config)?;
         let cluster = self.connect.open().await?;
+        let user = entities.iter().find(|entity| entity.kind == EntityType::Users);
+        let user = match user.and_then(|entity| entity.name.as_deref()).filter(|name| !name.is_empty()) {
+            Some(name) => Some((name, Users::of(&cluster).await)),
+            None => None,
+        };
+        let sets_password =
+            entities.len() == 1 && !changes.set.is_empty() && user.is_some() && changes.has_scram()?;
+        if let Some((name, users)) = user.as_ref().filter(|_| !sets_password) {
+            users.warn_of_typo(name)?;
+        }
         if self.describe {
             return describe(&cluster, &entities, self.all, output).await;
         }
         alter(&cluster, &entities, &changes).await?;
+        if let Some((name, users)) = user.filter(|_| sets_password) {
+            users.report_creation(name)?;
+        }
         let Entity { kind, name } = &entities[0];
         match name.as_deref().unwrap_or_default() {
             "" => {

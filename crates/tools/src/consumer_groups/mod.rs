@@ -10,7 +10,7 @@ use kafka_protocol::messages::offset_delete_request::{
 use kafka_protocol::messages::{GroupId, OffsetDeleteRequest, TopicName};
 
 use super::options::{OptionalConnect, join};
-use super::reset_offsets::{Plans, Reset, partitions_of_topics, print_plans};
+use super::reset_offsets::{Plans, Reset, partitions_of_topics, print_plans, warn_of_missing_group};
 use super::{Output, Tool};
 use klamm_base::types::TopicPartition;
 use klamm_client::cluster::{Cluster, Coordinator};
@@ -215,6 +215,9 @@ impl Options {
                 print_error(&text, output)?;
                 plans.insert(id, BTreeMap::new());
                 continue;
+            }
+            if state == "Dead" {
+                warn_of_missing_group("consumer", &id)?;
             }
             let current = committed(cluster, &id).await?;
             let plan = self.reset.plan(cluster, &id, &self.group, &self.topic, &current, output).await?;

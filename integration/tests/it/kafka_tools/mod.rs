@@ -5,6 +5,7 @@
 
 mod behaviour;
 mod decoders;
+mod mistakes;
 mod schemas;
 
 use std::fmt::Write as _;
@@ -209,8 +210,7 @@ fn a_member_shares_its_group_and_leaves_it() {
     });
     let mut read = Vec::new();
     for consumer in consumers {
-        let stopped = Command::new("kill").arg(consumer.id().to_string()).status();
-        assert!(stopped.expect("kill can be started").success());
+        assert!(integration::signal("TERM", consumer.id()));
         let output = consumer.wait_with_output().expect("the consumer ends");
         assert!(output.status.success());
         let text = String::from_utf8(output.stdout).expect("the tools print text");

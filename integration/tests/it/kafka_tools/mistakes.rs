@@ -1,0 +1,102 @@
+//! Commands that succeed, as they do with Apache Kafka, but warn of a likely mistake.
+
+use integration::Klamm;
+
+use super::{printed, run};
+
+/// Checks that each command succeeds, with this text on standard error or with none.
+fn check(klamm: &Klamm, cases: &[(&str, Option<&str>)]) {
+    for (line, expected) in cases {
+        let output = run(klamm.bootstrap(), line, "");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        let is_expected = expected.map_or(stderr.is_empty(), |text| stderr.contains(text));
+        assert!(output.status.success() && is_expected, "{line}: {output:?}");
+    }
+}
+
+#[test]
+fn a_mistyped_user_gets_a_warning() {
+    let klamm = Klamm::spawn(&[
+        "--override",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "--override",
+        "super.users=User:ANONYMOUS",
+    ]);
+    let meant = Some("Did you mean \"alice\"?");
+    check(
+        &klamm,
+        &[
+            (
+                "configs --alter --user alice --add-config SCRAM-SHA-256=[password=a]",
+                Some("Created the user \"alice\".\n"),
+            ),
+            ("configs --alter --user alice --add-config SCRAM-SHA-256=[password=b]", None),
+            ("configs --alter --user alice --add-config producer_byte_rate=9000", None),
+            ("configs --alter --user CN=billing --add-config producer_byte_rate=9000", None),
+            ("configs --alter --user alcie --add-config producer_byte_rate=9000", meant),
+            ("configs --alter --user User:alice --client c --add-config producer_byte_rate=9000", meant),
+            ("configs --describe --entity-type users --entity-name Alice", meant),
+            ("acls --add --topic t --allow-principal User:alice --allow-principal User:*", None),
+            ("acls --add --topic t --deny-principal User:alcie", meant),
+            (
+                "configs --alter --user alcie --add-config SCRAM-SHA-256=[password=c]",
+                Some("The password of \"alice\" is unchanged"),
+            ),
+        ],
+    );
+}
+
+#[test]
+fn a_reset_warns_of_a_missing_group_and_of_skipped_records() {
+    let klamm = Klamm::spawn(&["--topic", "orders:1", "--topic", "empty:1"]);
+    printed(klamm.bootstrap(), "console-producer --topic orders", "a\n");
+    let (missing, skips) = (Some("there is no consumer group \"g\""), Some("orders-0 has records"));
+    check(
+        &klamm,
+        &[
+            ("consumer-groups --reset-offsets --group g --all-topics --to-earliest --dry-run", missing),
+            ("streams-application-reset --application-id g --input-topics orders --dry-run", missing),
+            ("consumer-groups --reset-offsets --group g --topic orders --to-earliest --execute", missing),
+            ("consumer-groups --reset-offsets --group g --topic orders --to-earliest --execute", None),
+            (
+                "consumer-groups --reset-offsets --group g --topic empty --to-datetime 2999-01-01T00:00:00.000 --dry-run",
+                None,
+            ),
+            (
+                "consumer-groups --reset-offsets --group g --topic orders --to-datetime 2999-01-01T00:00:00.000 --dry-run",
+                skips,
+            ),
+            (
+                "streams-application-reset --application-id g --input-topics orders --to-datetime 2999-01-01T00:00:00.000",
+                skips,
+            ),
+            (
+                "share-groups --reset-offsets --group s --topic orders --to-earliest --execute",
+                Some("there is no share group"),
+            ),
+            ("share-groups --reset-offsets --group s --topic orders --to-earliest --execute", None),
+        ],
+    );
+}
+
+#[test]
+fn a_throttle_without_its_unit_gets_a_warning() {
+    let (klamm, scratch) =
+        (Klamm::spawn(&["--topic", "orders:1"]), tempfile::tempdir().expect("a directory"));
+    super::write_files(scratch.path());
+    let (here, meant) = (scratch.path().display(), Some("use --throttle 52428800"));
+    check(
+        &klamm,
+        &[
+            ("rebalance --dry-run --throttle 50M", None),
+            ("rebalance --dry-run --throttle 50", meant),
+            (&format!("backup {here}/backups --dry-run --throttle 50"), meant),
+            (
+                &format!(
+                    "reassign-partitions --execute --reassignment-json-file {here}/replicas.json --throttle 50"
+                ),
+                meant,
+            ),
+        ],
+    );
+}
