@@ -53,7 +53,12 @@ fn a_user_and_a_rule_that_are_still_in_the_options_stay() {
     assert_eq!(visible_to(&broker, "alice"), None);
     // Shows that the archive has the revoked user.
     let log = broker.stderr();
-    assert!(log.lines().any(|line| line.contains("removed user") && line.contains("alice")), "{log}");
+    assert!(
+        log.lines().any(|line| ["WARN", "removed user", "alice", "correct --user"]
+            .iter()
+            .all(|part| line.contains(part))),
+        "{log}"
+    );
 }
 
 #[test]
