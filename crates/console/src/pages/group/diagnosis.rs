@@ -156,7 +156,9 @@ impl Facts<'_> {
                 .map_or(position.waiting() > i64::from(is_committed), |is_drained| !is_drained);
             let has_waited =
                 is_flat || self.waits.get(&key).is_some_and(|(_, since_ms)| is_long_ago(*since_ms));
+            // A share group's start offset can stay before records that it has acknowledged.
             has_commits
+                && position.waiting() > 0
                 && has_records
                 && assigned.contains(&key)
                 && (are_others_read || is_settled && has_waited)
@@ -528,6 +530,15 @@ mod tests {
             !loops("Member left", 2, 1, 0)
                 && !loops("Member left", 5, 5, 0)
                 && !loops("Member left", 3, 1, 700_000)
+        );
+    }
+
+    #[test]
+    fn a_share_partition_without_lag_is_not_stuck() {
+        let (members, positions) = ([member(&[0])], [Position { lag: Some(0), ..position(Some(2)) }]);
+        let drained = [(positions[0].key(), false)].into();
+        assert!(
+            Facts { members: &members, positions: &positions, drained, ..Facts::default() }.stuck().is_none()
         );
     }
 
