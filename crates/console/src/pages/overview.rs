@@ -143,9 +143,8 @@ fn history(reports: &[Report]) -> Vec<Sum> {
 pub(crate) async fn page(visit: &Visit) -> Result<Response> {
     // Unlike other pages, `/` has always ignored parameters, such as those of uptime checks.
     let query = Query { clients: true, refusals: true, history: true, ..Query::default() };
-    let (brokers, reports) = tokio::join!(nodes::brokers(visit), nodes::reports(visit, &query));
-    // ListGroups can wait for a failed replica, which would delay the other requests of its connection.
-    let groups = groups::list(visit).await;
+    let (brokers, groups, reports) =
+        tokio::join!(nodes::brokers(visit), groups::list(visit), nodes::reports(visit, &query));
     let ((cluster_id, brokers), topics, mut refusals) =
         (brokers?, visit.session.topics(), nodes::refusals(&reports));
     clients::check_topics(&mut refusals, &topics);
