@@ -113,7 +113,7 @@ impl Copying {
         &self,
         work: impl FnOnce(Pace<'_>) -> Result<T> + Send + 'static,
     ) -> std::result::Result<T, Failure> {
-        klamm_command::warn_of_low_throttle(self.throttle);
+        klamm_command::warn_of_low_throttle(self.throttle, |rate| format!("{rate}M"));
         descriptors::raise_limit();
         let (mut signals, stop) = (Interrupts::new()?, Arc::new(AtomicBool::new(false)));
         let (stopped, throttle) = (Arc::clone(&stop), self.throttle);

@@ -111,7 +111,7 @@ async fn supervise(
     moving: &Moving,
     command: impl Future<Output = Result<(), Failure>>,
 ) -> Result<(), Failure> {
-    warn_of_low_throttle(moving.throttle);
+    warn_of_low_throttle(moving.throttle, |rate| format!("{rate}M"));
     let mut signals = Interrupts::new()?;
     let ended = tokio::select! {
         ended = Box::pin(command) => ended,

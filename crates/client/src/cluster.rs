@@ -28,6 +28,7 @@ use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicPartition};
 use klamm_config::listener::{SecurityProtocol, parse_host_port};
 use klamm_protocol::messages::Request;
+use klamm_security::acl::Operation;
 
 /// Pause before a request is repeated, as in Kafka's clients (`retry.backoff.ms`).
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
@@ -481,15 +482,29 @@ impl Cluster {
         self.describe_boxed(includes_fenced).await
     }
 
+    /// True if the user is known to have a permission on the cluster. Unlike an attempt, this causes no denial, which
+    /// could raise an alert.
+    pub async fn allows(&self, operation: Operation) -> bool {
+        let request = self.describe_request().with_include_cluster_authorized_operations(true);
+        self.ask(request)
+            .await
+            .is_ok_and(|cluster| cluster.cluster_authorized_operations & (1 << operation.code()) != 0)
+    }
+
+    fn describe_request(&self) -> DescribeClusterRequest {
+        DescribeClusterRequest::default().with_endpoint_type(if self.is_of_controllers {
+            CONTROLLERS
+        } else {
+            1
+        })
+    }
+
     fn describe_boxed(
         &self,
         includes_fenced: bool,
     ) -> BoxFuture<'_, Result<DescribeClusterResponse, Failure>> {
         Box::pin(async move {
-            let endpoints = if self.is_of_controllers { CONTROLLERS } else { 1 };
-            let request = DescribeClusterRequest::default()
-                .with_endpoint_type(endpoints)
-                .with_include_fenced_brokers(includes_fenced);
+            let request = self.describe_request().with_include_fenced_brokers(includes_fenced);
             let cluster = self.ask(request).await?;
             check(cluster.error_code, cluster.error_message.as_deref())?;
             for DescribeClusterBroker { broker_id, host, port, is_fenced, .. } in &cluster.brokers {

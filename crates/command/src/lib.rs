@@ -103,11 +103,12 @@ pub fn size(text: &str) -> Result<u64, String> {
         .ok_or_else(|| "expected a positive size such as 4096, 500K, 100M or 2G".to_owned())
 }
 
-/// Warns of a `--throttle` that is so low that it was probably meant in megabytes.
-pub fn warn_of_low_throttle(bytes_per_second: Option<u64>) {
+/// Warns of a `--throttle` that is so low that it was probably meant in megabytes. `mebibytes` formats such a rate for
+/// the option.
+pub fn warn_of_low_throttle(bytes_per_second: Option<u64>, mebibytes: fn(u64) -> String) {
     const PLAUSIBLE_MIN: u64 = 1 << 10;
     if let Some(rate) = bytes_per_second.filter(|rate| (1..PLAUSIBLE_MIN).contains(rate)) {
-        let meant = rate << 20;
+        let meant = mebibytes(rate);
         // A closed standard error has no reader.
         let _ = writeln!(
             io::stderr(),

@@ -171,9 +171,8 @@ impl Options {
         let cluster = self.connect.open().await?;
         if self.add {
             let users = Users::of(&cluster).await;
-            let principals = self.allow_principal.iter().chain(&self.deny_principal);
-            for name in principals.filter_map(|principal| principal.trim().strip_prefix("User:")) {
-                users.warn_of_typo(name)?;
+            for principal in self.allow_principal.iter().chain(&self.deny_principal) {
+                users.warn_of_principal(principal.trim())?;
             }
         }
         for (resource, entries) in acls {

@@ -20,6 +20,7 @@ use klamm_command::table::print_tabbed;
 use klamm_config::listener::parse_host_port;
 use klamm_config::meta_properties;
 use klamm_protocol::messages::add_raft_voter::{AddRaftVoterListener, AddRaftVoterRequest};
+use klamm_security::acl::Operation;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -156,6 +157,7 @@ async fn remove(cluster: &Cluster, id: NodeId, directory: uuid::Uuid) -> Result<
 
 /// Returns `None` if the node's configuration cannot be read, as is the case for a dedicated controller.
 async fn auto_joins(cluster: &Cluster, id: NodeId) -> Option<bool> {
+    cluster.allows(Operation::DescribeConfigs).await.then_some(())?;
     let configs = configs::describe(cluster, Kind::Broker, &id.to_string()).await.ok()?;
     let value =
         configs.iter().find(|config| &*config.name == AUTO_JOIN).and_then(|config| config.value.as_deref());

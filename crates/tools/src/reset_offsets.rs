@@ -203,8 +203,8 @@ impl Target {
 pub(crate) fn warn_of_missing_group(kind: &str, group: &str) -> io::Result<()> {
     writeln!(
         io::stderr(),
-        "Warning: there is no {kind} group {group:?}, so setting its offsets creates it. If you meant an existing group, check \
-         the name with klamm groups --list."
+        "Warning: there is no {kind} group {group:?}. If you meant an existing group, check its name and type with klamm groups \
+         --list."
     )
 }
 

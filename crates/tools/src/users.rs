@@ -6,19 +6,34 @@ use std::io::{self, Write as _};
 use klamm_base::text::similar;
 use klamm_client::admin::access;
 use klamm_client::cluster::Cluster;
+use klamm_security::acl::Operation;
 
 /// The users with SCRAM credentials; `None` if the caller may not list them. A cluster has no list of its other users.
 pub(crate) struct Users(Option<BTreeSet<String>>);
 
 impl Users {
     pub(crate) async fn of(cluster: &Cluster) -> Self {
-        Self(access::users(cluster).await.ok())
+        Self(if cluster.allows(Operation::Describe).await { access::users(cluster).await.ok() } else { None })
     }
 
     /// Warns if the name is not that of a user, but resembles one.
     pub(crate) fn warn_of_typo(&self, name: &str) -> io::Result<()> {
         let Some(meant) = self.meant_by(name) else { return Ok(()) };
         writeln!(io::stderr(), "Warning: there is no SCRAM user {name:?}. Did you mean {meant:?}?")
+    }
+
+    /// Warns of a principal that no client has. An ACL that denies it protects nothing.
+    pub(crate) fn warn_of_principal(&self, principal: &str) -> io::Result<()> {
+        match principal.split_once(':') {
+            Some(("User", name)) => self.warn_of_typo(name),
+            Some((_, name)) => writeln!(
+                io::stderr(),
+                "Warning: an ACL for {principal:?} has no effect in klamm, where every client has the principal type User. \
+                 Did you mean {:?}?",
+                format!("User:{name}")
+            ),
+            None => Ok(()),
+        }
     }
 
     /// Reports a new user, as the command that changes a password also creates one.

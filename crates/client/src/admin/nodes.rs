@@ -107,8 +107,8 @@ pub async fn remove_voter(cluster: &Cluster, id: NodeId, directory: uuid::Uuid) 
             Ok(())
         }
         Err(failure) if failure.is_temporary() => Err(Failure::Failed(format!(
-            "{failure}\nThe removal is unconfirmed, and may still take effect. Start the voters that are down, and then check \
-             with klamm metadata-quorum describe --status."
+            "The removal of voter {id} is unconfirmed, and may still take effect. Start the voters that are down, and then check \
+             with klamm metadata-quorum describe --status. The last retry failed with: {failure}"
         ))),
         removed => removed,
     }

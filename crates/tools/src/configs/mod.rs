@@ -153,13 +153,14 @@ impl Tool for Options {
         let changes =
             Changes::new(self.add_config.as_deref(), self.add_config_file.as_deref(), &self.delete_config)?;
         let cluster = self.connect.open().await?;
-        let user = entities.iter().find(|entity| entity.kind == EntityType::Users);
+        // A deletion fails for a wrong name, and is how a mistyped one is cleaned up.
+        let is_deletion = self.alter && changes.set.is_empty();
+        let user = entities.iter().find(|entity| entity.kind == EntityType::Users && !is_deletion);
         let user = match user.and_then(|entity| entity.name.as_deref()).filter(|name| !name.is_empty()) {
             Some(name) => Some((name, Users::of(&cluster).await)),
             None => None,
         };
-        let sets_password =
-            entities.len() == 1 && !changes.set.is_empty() && user.is_some() && changes.has_scram()?;
+        let sets_password = self.alter && entities.len() == 1 && user.is_some() && changes.has_scram()?;
         if let Some((name, users)) = user.as_ref().filter(|_| !sets_password) {
             users.warn_of_typo(name)?;
         }

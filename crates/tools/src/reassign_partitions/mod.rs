@@ -158,7 +158,7 @@ impl Options {
 
     async fn execute(&self, cluster: &Cluster, plan: &Plan, output: Output<'_>) -> Result<(), Failure> {
         plan.check()?;
-        klamm_command::warn_of_low_throttle(self.throttle);
+        klamm_command::warn_of_low_throttle(self.throttle, |rate| (rate << 20).to_string());
         let ongoing = ongoing(cluster).await?;
         if !self.additional && !ongoing.is_empty() {
             let text = "Cannot execute because there is an existing partition assignment.  Use --additional to override this and create a new partition assignment in addition to the existing one. The --additional flag can also be used to change the throttle by resubmitting the current reassignment.";

@@ -38,12 +38,36 @@ fn a_mistyped_user_gets_a_warning() {
             ("configs --describe --entity-type users --entity-name Alice", meant),
             ("acls --add --topic t --allow-principal User:alice --allow-principal User:*", None),
             ("acls --add --topic t --deny-principal User:alcie", meant),
+            ("acls --add --topic t --deny-principal user:alice", Some("Did you mean \"User:alice\"?")),
+            ("configs --alter --user alcie --delete-config producer_byte_rate", None),
             (
                 "configs --alter --user alcie --add-config SCRAM-SHA-256=[password=c]",
                 Some("The password of \"alice\" is unchanged"),
             ),
         ],
     );
+}
+
+#[test]
+fn looking_for_a_mistyped_user_causes_no_denial() {
+    let klamm = Klamm::spawn(&[
+        "--override",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "--override",
+        "allow.everyone.if.no.acl.found=true",
+    ]);
+    // The first ACL of the cluster leaves the user only this permission on it.
+    printed(
+        klamm.bootstrap(),
+        "acls --add --cluster --operation AlterConfigs --allow-principal User:ANONYMOUS",
+        "",
+    );
+    check(&klamm, &[("configs --alter --user alice --add-config producer_byte_rate=9000", None)]);
+    let metrics =
+        integration::http::get(&format!("{}/metrics", klamm.admin_url())).expect("the metrics").body;
+    let mut denials =
+        metrics.lines().filter(|line| line.starts_with("kafka_server_authorizer_authorization_denied_total"));
+    assert_eq!(denials.next().and_then(|line| line.rsplit(' ').next()), Some("0"));
 }
 
 #[test]
@@ -84,7 +108,7 @@ fn a_throttle_without_its_unit_gets_a_warning() {
     let (klamm, scratch) =
         (Klamm::spawn(&["--topic", "orders:1"]), tempfile::tempdir().expect("a directory"));
     super::write_files(scratch.path());
-    let (here, meant) = (scratch.path().display(), Some("use --throttle 52428800"));
+    let (here, meant) = (scratch.path().display(), Some("use --throttle 50M"));
     check(
         &klamm,
         &[
@@ -95,7 +119,7 @@ fn a_throttle_without_its_unit_gets_a_warning() {
                 &format!(
                     "reassign-partitions --execute --reassignment-json-file {here}/replicas.json --throttle 50"
                 ),
-                meant,
+                Some("use --throttle 52428800"),
             ),
         ],
     );
