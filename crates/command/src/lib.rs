@@ -103,17 +103,18 @@ pub fn size(text: &str) -> Result<u64, String> {
         .ok_or_else(|| "expected a positive size such as 4096, 500K, 100M or 2G".to_owned())
 }
 
+/// Prints a warning. A standard error that cannot be written does not fail the command.
+pub fn warn(text: &str) {
+    let _ = writeln!(io::stderr(), "Warning: {text}");
+}
+
 /// Warns of a `--throttle` that is so low that it was probably meant in megabytes. `mebibytes` formats such a rate for
 /// the option.
 pub fn warn_of_low_throttle(bytes_per_second: Option<u64>, mebibytes: fn(u64) -> String) {
     const PLAUSIBLE_MIN: u64 = 1 << 10;
     if let Some(rate) = bytes_per_second.filter(|rate| (1..PLAUSIBLE_MIN).contains(rate)) {
         let meant = mebibytes(rate);
-        // A closed standard error has no reader.
-        let _ = writeln!(
-            io::stderr(),
-            "Warning: --throttle {rate} allows only {rate} bytes per second. For {rate} MiB per second, use --throttle {meant}."
-        );
+        warn(&format!("--throttle {rate} allows only {rate} B/s. For {rate} MiB/s, use --throttle {meant}."));
     }
 }
 

@@ -172,7 +172,7 @@ impl Options {
         if self.add {
             let users = Users::of(&cluster).await;
             for principal in self.allow_principal.iter().chain(&self.deny_principal) {
-                users.warn_of_principal(principal.trim())?;
+                users.warn_of_principal(principal.trim());
             }
         }
         for (resource, entries) in acls {

@@ -1,9 +1,10 @@
 //! `kafka-metadata-quorum.sh`: shows the quorum of controllers, and adds and removes controllers.
 
-use std::io::{self, Write as _};
 use std::path::Path;
+use std::time::Duration;
 
 use kafka_protocol::messages::describe_quorum_response::{Node, PartitionData as Quorum, ReplicaState};
+use tokio::time::{Instant, sleep};
 
 use super::options::{ConnectAny, join};
 use super::{Output, Tool};
@@ -12,15 +13,20 @@ use klamm_base::types::{NodeId, kafka_id, parse_kafka_id};
 use klamm_client::admin::configs::{self, Kind};
 use klamm_client::admin::members::{FETCHES_WITHIN_MS, Members};
 use klamm_client::admin::nodes::{
-    AUTO_JOIN, quorum, remove_voter, retry_through_failover, unregister_controller,
+    AUTO_JOIN, has_voter, quorum, remove_voter, retry_through_failover, unregister_controller,
 };
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_command::table::print_tabbed;
+use klamm_command::warn;
 use klamm_config::listener::parse_host_port;
 use klamm_config::meta_properties;
 use klamm_protocol::messages::add_raft_voter::{AddRaftVoterListener, AddRaftVoterRequest};
 use klamm_security::acl::Operation;
+
+/// Time that a removal waits for the voters that it needs.
+const VOTER_WAIT: Duration = Duration::from_secs(10);
+const VOTER_POLL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -138,8 +144,8 @@ impl Tool for Options {
 
 /// Removes a voter, and warns if it may add itself again.
 async fn remove(cluster: &Cluster, id: NodeId, directory: uuid::Uuid) -> Result<(), Failure> {
-    let (state, _) = retry_through_failover(cluster, || quorum(cluster)).await?;
-    let is_running = Members::of(&state, FETCHES_WITHIN_MS.into()).running.contains(&id);
+    let is_running =
+        cluster.allows(Operation::Describe).await && check_majority(cluster, id, directory).await?;
     let rejoins = if is_running { auto_joins(cluster, id).await } else { Some(false) };
     remove_voter(cluster, id, directory).await?;
     let condition = match rejoins {
@@ -147,12 +153,34 @@ async fn remove(cluster: &Cluster, id: NodeId, directory: uuid::Uuid) -> Result<
         Some(true) => "because",
         None => "if",
     };
-    writeln!(
-        io::stderr(),
-        "Warning: controller {id} is running, and will add itself to the voters again {condition} it has {AUTO_JOIN}=true. \
-         To remove it permanently, use klamm decommission {id}."
-    )?;
+    warn(&format!(
+        "controller {id} is running, and will add itself to the voters again {condition} it has {AUTO_JOIN}=true. To remove \
+         it permanently, use klamm decommission {id}."
+    ));
     Ok(())
+}
+
+/// Refuses a removal that the other voters cannot commit, as it would stop the quorum. Returns true if the voter runs.
+async fn check_majority(cluster: &Cluster, id: NodeId, directory: uuid::Uuid) -> Result<bool, Failure> {
+    // A new leader has not heard from all voters yet, and one of them may be starting.
+    let deadline = Instant::now() + VOTER_WAIT;
+    loop {
+        let (state, _) = retry_through_failover(cluster, || quorum(cluster)).await?;
+        let members = Members::of(&state, FETCHES_WITHIN_MS.into());
+        // The controller refuses an unknown voter, and the only one.
+        if !has_voter(&state, id, directory) || members.voters.len() == 1 || members.has_majority_without(id)
+        {
+            return Ok(members.running.contains(&id));
+        }
+        if Instant::now() >= deadline {
+            return Err(Failure::Failed(format!(
+                "Controller {id} was not removed: the metadata quorum would lose its majority, as these voters are not running: \
+                 {}. Start or remove them first.",
+                join(members.voters.difference(&members.running).filter(|other| **other != id), ", ")
+            )));
+        }
+        sleep(VOTER_POLL).await;
+    }
 }
 
 /// Returns `None` if the node's configuration cannot be read, as is the case for a dedicated controller.

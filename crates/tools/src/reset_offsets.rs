@@ -14,6 +14,7 @@ use klamm_client::failure::{Failure, check};
 use klamm_client::groups::Committed;
 use klamm_client::offsets::{EARLIEST, LATEST, list_offsets};
 use klamm_command::table::print_padded;
+use klamm_command::warn;
 
 /// New offsets of the partitions of a group.
 pub(crate) type Plan = BTreeMap<TopicPartition, Committed>;
@@ -200,20 +201,15 @@ impl Target {
 }
 
 /// Warns that a reset is about a group that does not exist, which is valid before its first consumer starts.
-pub(crate) fn warn_of_missing_group(kind: &str, group: &str) -> io::Result<()> {
-    writeln!(
-        io::stderr(),
-        "Warning: there is no {kind} group {group:?}. If you meant an existing group, check its name and type with klamm groups \
-         --list."
-    )
+pub(crate) fn warn_of_missing_group(kind: &str, group: &str) {
+    warn(&format!(
+        "there is no {kind} group {group:?}. If you meant an existing group, check its name and type with klamm groups --list."
+    ));
 }
 
 /// Explains Kafka's message about an empty partition, which it also prints for one that has only older records.
-pub(crate) fn warn_of_skipped_records(partition: &TopicPartition) -> io::Result<()> {
-    writeln!(
-        io::stderr(),
-        "Warning: {partition} has records, but none at or after that time. The group would skip them all."
-    )
+pub(crate) fn warn_of_skipped_records(partition: &TopicPartition) {
+    warn(&format!("{partition} has records, but none at or after that time. The group would skip them all."));
 }
 
 /// Offsets at a timestamp. Where no record is as new, the end of the log.
@@ -248,7 +244,7 @@ pub(crate) async fn offsets_at(
     for partition in without_records {
         let end = ends[&partition].clone()?.offset;
         if starts[&partition].clone()?.offset < end {
-            warn_of_skipped_records(&partition)?;
+            warn_of_skipped_records(&partition);
         }
         plan.insert(partition, Committed { offset: end, leader_epoch: None });
     }

@@ -168,7 +168,7 @@ impl Options {
                 return Err(Failure::Reported(1));
             }
             Err(failure) if failure.code() != Some(ErrorCode::GroupIdNotFound) => return Err(failure),
-            Err(_) => warn_of_missing_group("share", group)?,
+            Err(_) => warn_of_missing_group("share", group),
             Ok(_) => {}
         }
         let start = |offset: ShareOffset| Committed { offset: offset.start, leader_epoch: None };

@@ -12,7 +12,7 @@ use klamm_base::types::{Offset, TopicPartition};
 use klamm_client::client_config::{ClientConfig, merged};
 use klamm_client::cluster::{Bootstrap, Cluster};
 use klamm_client::failure::Failure;
-use klamm_client::groups::{Committed, Committer, commit, committed, describe};
+use klamm_client::groups::{Committed, Committer, commit, committed, describe, describe_streams, of_type};
 use klamm_client::offsets::{ends, list_offsets};
 
 type Offsets = BTreeMap<TopicPartition, Offset>;
@@ -102,7 +102,7 @@ impl Options {
         let group = &self.application_id;
         let members = match describe(cluster, group).await {
             Err(failure) if failure.code() == Some(ErrorCode::GroupIdNotFound) => {
-                return Ok(warn_of_missing_group("consumer", group)?);
+                return check_streams_group(cluster, group).await;
             }
             described => described?.members,
         };
@@ -236,7 +236,7 @@ impl Options {
                         partition.partition, partition.topic
                     )?;
                     if start < end {
-                        warn_of_skipped_records(partition)?;
+                        warn_of_skipped_records(partition);
                     }
                 }
                 if offset < 0 { end } else { offset }
@@ -260,6 +260,23 @@ impl Options {
         }
         Ok(offsets)
     }
+}
+
+/// Refuses an application that runs with `group.protocol=streams`. Kafka's tool takes its group for missing, and deletes
+/// the topics that it is using.
+async fn check_streams_group(cluster: &Cluster, group: &str) -> Result<(), Failure> {
+    match of_type(describe_streams(cluster, group).await)? {
+        None => warn_of_missing_group("consumer or streams", group),
+        Some(found) if found.members.is_empty() => {}
+        Some(found) => {
+            return Err(Failure::Failed(format!(
+                "Streams group '{group}' is still active, with the members [{}]. Stop all instances of the application, and \
+                 wait until they have left the group. --force cannot remove the members of a streams group.",
+                join(found.members.iter().map(|member| &member.member_id), ", ")
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// True for the names that Kafka Streams gives to changelog, repartition and foreign-key join topics.

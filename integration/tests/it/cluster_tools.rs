@@ -227,26 +227,48 @@ fn the_forwarded_removal_of_the_active_controller_reports_its_success() {
     }
 }
 
+/// Runs klamm's `remove-controller` at node 1. Returns whether it succeeded, and its standard error.
+fn remove_controller(cluster: &Cluster, id: i32) -> (bool, String) {
+    let line = format!(
+        "metadata-quorum --bootstrap-server {} remove-controller --controller-id {id} --controller-directory-id={}",
+        cluster.node(1).address(),
+        cluster.node(id).chosen_directory_id()
+    );
+    let output = Command::new(binary()).args(line.split(' ')).output().expect("klamm can be started");
+    (output.status.success(), String::from_utf8_lossy(&output.stderr).into_owned())
+}
+
+fn await_running_voters(cluster: &mut Cluster, ids: &[i32]) {
+    cluster.until("the leader to know which voters run", |cluster| {
+        let mut voters = cluster.routes().quorum()?.current_voters;
+        let now_ms = voters.iter().map(|voter| voter.last_fetch_timestamp).max()?;
+        voters.retain(|voter| now_ms - voter.last_fetch_timestamp <= 3_000);
+        (voters.len() == ids.len() && voters.iter().all(|voter| ids.contains(&voter.replica_id.0)))
+            .then_some(())
+    });
+}
+
 #[test]
 fn the_removal_of_a_voter_warns_if_it_will_rejoin() {
     let layout = Layout::three(Kind::Klamm, Voters::Initial).quick();
     let mut cluster =
         Cluster::start(layout.with_node_config(3, "controller.quorum.auto.join.enable", "true"));
-    for (id, rejoins) in [(2, false), (3, true)] {
-        let line = format!(
-            "metadata-quorum --bootstrap-server {} remove-controller --controller-id {id} --controller-directory-id={}",
-            cluster.node(1).address(),
-            cluster.node(id).chosen_directory_id()
-        );
-        cluster.until("a fetch of the voter", |cluster| {
-            let voters = cluster.routes().quorum()?.current_voters;
-            voters.iter().any(|voter| voter.replica_id == id && voter.last_fetch_timestamp > 0).then_some(())
-        });
-        let output = Command::new(binary()).args(line.split(' ')).output().expect("klamm can be started");
-        let has_warned =
-            String::from_utf8_lossy(&output.stderr).contains("will add itself to the voters again because");
-        assert_eq!((output.status.success(), has_warned), (true, rejoins), "{output:?}");
+    for (id, rejoins, voters) in [(2, false, &[1, 2, 3][..]), (3, true, &[1, 3])] {
+        await_running_voters(&mut cluster, voters);
+        let (is_removed, stderr) = remove_controller(&cluster, id);
+        let has_warned = stderr.contains("will add itself to the voters again because");
+        assert_eq!((is_removed, has_warned), (true, rejoins), "{stderr}");
     }
+}
+
+#[test]
+fn the_removal_of_a_voter_is_refused_if_it_would_stop_the_quorum() {
+    let mut cluster = Cluster::start(Layout::three(Kind::Klamm, Voters::Initial).quick());
+    cluster.kill9(3);
+    await_running_voters(&mut cluster, &[1, 2]);
+    let (is_removed, stderr) = remove_controller(&cluster, 2);
+    assert!(!is_removed && stderr.contains("these voters are not running: 3."), "{stderr}");
+    assert_eq!(remove_controller(&cluster, 3), (true, String::new()));
 }
 
 #[test]

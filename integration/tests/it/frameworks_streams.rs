@@ -3,14 +3,14 @@
 //! `make frameworks` runs them for longer, with more kills. `KLAMM_TEST_CLUSTER=kafka` runs them against Apache Kafka.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use integration::cluster::{Cluster, Kind, Layout, Voters};
 use integration::committed::{Text, read_all};
 use integration::frameworks::{Framework, Program, node, setting};
-use integration::report;
-use integration::until;
+use integration::{binary, report, until};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 const PARTITIONS: i32 = 3;
@@ -168,6 +168,15 @@ fn start_application(
     framework.start(name, &line)
 }
 
+/// A reset would delete the internal topics of the running application.
+fn check_that_a_reset_is_refused(cluster: &Cluster) {
+    let line = ["streams-application-reset", "--application-id", "application", "--bootstrap-server"];
+    let reset =
+        Command::new(binary()).args(line).arg(cluster.bootstrap()).output().expect("klamm can be started");
+    let is_refused = String::from_utf8_lossy(&reset.stderr).contains("is still active");
+    assert!(is_refused && !reset.status.success(), "{reset:?}");
+}
+
 /// Runs two instances under load, and repeatedly kills one of them, and a broker in between.
 fn kills_while_input_goes_on(guarantee: &str, protocol: Protocol, mut cluster: Cluster) {
     let began = Instant::now();
@@ -182,6 +191,7 @@ fn kills_while_input_goes_on(guarantee: &str, protocol: Protocol, mut cluster: C
     for instance in &mut instances {
         instance.await_lines("state RUNNING", 1, PATIENCE);
     }
+    check_that_a_reset_is_refused(&cluster);
     let lines = setting(1500, 20_000);
     let (kills, broker_kills) = setting((1, 1), (8, 3));
     let feed = format!("Feed {} {lines} {USERS} {WORDS} {LINES_PER_SECOND}", cluster.bootstrap());

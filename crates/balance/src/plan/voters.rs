@@ -44,7 +44,7 @@ pub fn departure(quorum: &Members, node: NodeId, auto_joins: Option<bool>) -> Re
         ));
     }
     let running = others.intersection(&quorum.running).count();
-    if running < majority(others.len()) {
+    if !quorum.has_majority_without(node) {
         return Err(format!(
             "Without node {node} the metadata quorum would lose its majority, as these voters are not running: {}. \
              Start, replace or decommission them first.",

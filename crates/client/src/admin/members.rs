@@ -44,6 +44,12 @@ impl Members {
         self.running.contains(&node) || self.observers.contains(&node)
     }
 
+    /// True if most of the other voters run, so that they can commit the removal of this one.
+    pub fn has_majority_without(&self, node: NodeId) -> bool {
+        let others = || self.voters.iter().filter(|id| **id != node);
+        others().filter(|id| self.running.contains(id)).count() > others().count() / 2
+    }
+
     /// Such a voter has no directory id, so the leader counts the fetches of any node with its id toward commits.
     pub fn is_static_voter(&self, node: NodeId) -> bool {
         self.is_static && self.voters.contains(&node)

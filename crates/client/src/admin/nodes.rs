@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
 };
 
 use crate::cluster::Cluster;
-use crate::failure::{Failure, check, only};
+use crate::failure::{Failure, check, only, unless};
 use crate::text;
 use klamm_activity::{Query, Report, TAG};
 use klamm_base::error::ErrorCode;
@@ -82,12 +82,15 @@ where
     cluster.retry(|| async { attempt().await.map_err(as_failover) }).await
 }
 
+pub fn has_voter(quorum: &Quorum, id: NodeId, directory: uuid::Uuid) -> bool {
+    quorum.current_voters.iter().any(|one| (one.replica_id.0, one.replica_directory_id) == (id, directory))
+}
+
 /// Removes a voter, and returns once that is committed.
 pub async fn remove_voter(cluster: &Cluster, id: NodeId, directory: uuid::Uuid) -> Result<(), Failure> {
     let is_voter = || async {
         let (state, _) = retry_through_failover(cluster, || quorum(cluster)).await?;
-        let mut voters = state.current_voters.iter();
-        Ok::<_, Failure>(voters.any(|one| (one.replica_id.0, one.replica_directory_id) == (id, directory)))
+        Ok::<_, Failure>(has_voter(&state, id, directory))
     };
     let remove = || async {
         let request = RemoveRaftVoterRequest::default()
@@ -97,7 +100,8 @@ pub async fn remove_voter(cluster: &Cluster, id: NodeId, directory: uuid::Uuid) 
         let response = cluster.ask_controller(request).await?;
         check(response.error_code, response.error_message.as_deref())
     };
-    let was_voter = is_voter().await?;
+    // The removal itself needs only ALTER.
+    let was_voter = unless(ErrorCode::ClusterAuthorizationFailed, is_voter().await)? == Some(true);
     match retry_through_failover(cluster, remove).await {
         // An attempt whose response was lost has succeeded. Only this error proves the commit: the description of the
         // quorum includes uncommitted changes. The only voter gets the same error.

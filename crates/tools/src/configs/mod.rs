@@ -153,24 +153,10 @@ impl Tool for Options {
         let changes =
             Changes::new(self.add_config.as_deref(), self.add_config_file.as_deref(), &self.delete_config)?;
         let cluster = self.connect.open().await?;
-        // A deletion fails for a wrong name, and is how a mistyped one is cleaned up.
-        let is_deletion = self.alter && changes.set.is_empty();
-        let user = entities.iter().find(|entity| entity.kind == EntityType::Users && !is_deletion);
-        let user = match user.and_then(|entity| entity.name.as_deref()).filter(|name| !name.is_empty()) {
-            Some(name) => Some((name, Users::of(&cluster).await)),
-            None => None,
-        };
-        let sets_password = self.alter && entities.len() == 1 && user.is_some() && changes.has_scram()?;
-        if let Some((name, users)) = user.as_ref().filter(|_| !sets_password) {
-            users.warn_of_typo(name)?;
-        }
         if self.describe {
             return describe(&cluster, &entities, self.all, output).await;
         }
         alter(&cluster, &entities, &changes).await?;
-        if let Some((name, users)) = user.filter(|_| sets_password) {
-            users.report_creation(name)?;
-        }
         let Entity { kind, name } = &entities[0];
         match name.as_deref().unwrap_or_default() {
             "" => {
@@ -263,6 +249,10 @@ async fn alter(cluster: &Cluster, entities: &[Entity], changes: &Changes) -> Res
         if *kind == EntityType::Users && entities.len() == 1 && changes.has_scram()? {
             return scram::alter(cluster, name.as_deref().unwrap_or_default(), changes).await;
         }
+        // A deletion fails for a wrong name, and is how a mistyped one is cleaned up.
+        if !changes.set.is_empty() {
+            warn_of_mistyped_user(cluster, entities).await;
+        }
         return quotas::alter(cluster, entities, changes).await;
     };
     configs::alter(cluster, resource, name.as_deref().unwrap_or_default(), &changes.pairs()).await
@@ -276,6 +266,7 @@ async fn describe(
 ) -> Result<(), Failure> {
     let Entity { kind, name } = &entities[0];
     let Some(resource) = kind.resource() else {
+        warn_of_mistyped_user(cluster, entities).await;
         quotas::describe(cluster, entities, output).await?;
         let is_of_users = *kind == EntityType::Users && entities.len() == 1;
         if is_of_users && name.as_deref() != Some("") {
@@ -326,6 +317,13 @@ async fn describe(
         }
     }
     Ok(())
+}
+
+async fn warn_of_mistyped_user(cluster: &Cluster, entities: &[Entity]) {
+    let user = entities.iter().find(|entity| entity.kind == EntityType::Users);
+    if let Some(name) = user.and_then(|entity| entity.name.as_deref()).filter(|name| !name.is_empty()) {
+        Users::of(cluster).await.warn_of_typo(name);
+    }
 }
 
 /// The source of values that were set for the resource itself. Loggers have none.

@@ -9,11 +9,13 @@ use super::changes::Changes;
 use super::usage;
 use crate::Output;
 use crate::options::join;
+use crate::users::Users;
 use klamm_base::error::ErrorCode;
 use klamm_client::admin::access::{alter_credentials, credentials, upsertion};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::text;
+use klamm_command::warn;
 use klamm_security::sasl::Mechanism;
 use klamm_security::sasl::scram::{Hash, ITERATIONS_MIN};
 
@@ -63,10 +65,32 @@ pub(super) async fn alter(cluster: &Cluster, user: &str, changes: &Changes) -> R
         Ok(ScramCredentialDeletion::default().with_name(text(user)).with_mechanism(mechanism))
     };
     let deletions = changes.removed.iter().map(deletion).collect::<Result<_, Failure>>()?;
-    for warning in alter_credentials(cluster, upsertions, deletions).await? {
-        writeln!(io::stderr(), "Warning: {warning}.")?;
+    let before = Users::of(cluster).await;
+    let warnings = alter_credentials(cluster, upsertions, deletions).await?;
+    for warning in &warnings {
+        warn(&format!("{warning}."));
+    }
+    // The controller warns only of users that a node's options name.
+    if warnings.is_empty() && !changes.set.is_empty() {
+        report_effect(&before, user, changes);
     }
     Ok(())
+}
+
+/// Reports if a new password has not replaced all old ones: the same command creates a user, or adds a mechanism.
+fn report_effect(before: &Users, user: &str, changes: &Changes) {
+    let names = || changes.set.keys().chain(&changes.removed);
+    let is_changed = |code: &i8| names().any(|name| hash(name).is_ok_and(|hash| hash.code() == *code));
+    match (before.mechanisms(user), before.meant_by(user)) {
+        (Some([]), Some(meant)) => warn(&format!(
+            "created the new user {user:?}, and the password of {meant:?} is unchanged. If that is a mistake, remove the new \
+             user with --delete-config."
+        )),
+        (Some(mechanisms), _) if !mechanisms.iter().all(is_changed) => warn(
+            "the password of the other SCRAM mechanism still works: if it should not, replace or delete that credential.",
+        ),
+        _ => {}
+    }
 }
 
 pub(super) async fn describe(

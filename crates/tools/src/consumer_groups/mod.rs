@@ -217,7 +217,7 @@ impl Options {
                 continue;
             }
             if state == "Dead" {
-                warn_of_missing_group("consumer", &id)?;
+                warn_of_missing_group("consumer", &id);
             }
             let current = committed(cluster, &id).await?;
             let plan = self.reset.plan(cluster, &id, &self.group, &self.topic, &current, output).await?;

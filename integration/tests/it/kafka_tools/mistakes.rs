@@ -26,10 +26,7 @@ fn a_mistyped_user_gets_a_warning() {
     check(
         &klamm,
         &[
-            (
-                "configs --alter --user alice --add-config SCRAM-SHA-256=[password=a]",
-                Some("Created the user \"alice\".\n"),
-            ),
+            ("configs --alter --user alice --add-config SCRAM-SHA-256=[password=a]", None),
             ("configs --alter --user alice --add-config SCRAM-SHA-256=[password=b]", None),
             ("configs --alter --user alice --add-config producer_byte_rate=9000", None),
             ("configs --alter --user CN=billing --add-config producer_byte_rate=9000", None),
@@ -38,11 +35,19 @@ fn a_mistyped_user_gets_a_warning() {
             ("configs --describe --entity-type users --entity-name Alice", meant),
             ("acls --add --topic t --allow-principal User:alice --allow-principal User:*", None),
             ("acls --add --topic t --deny-principal User:alcie", meant),
-            ("acls --add --topic t --deny-principal user:alice", Some("Did you mean \"User:alice\"?")),
+            ("acls --add --topic t --deny-principal user:alice", Some("matches no client")),
+            ("acls --add --topic t --deny-principal User:bob,User:alice", Some("not a list")),
+            ("acls --add --topic t --deny-principal User:bob,alice", Some("not a list")),
+            ("acls --add --topic t --deny-principal User:app-*", Some("not a pattern")),
+            ("acls --add --topic t --deny-principal User:CN=billing,O=shop", None),
+            (
+                "configs --alter --user alice --add-config SCRAM-SHA-512=[password=c]",
+                Some("other SCRAM mechanism still works"),
+            ),
             ("configs --alter --user alcie --delete-config producer_byte_rate", None),
             (
                 "configs --alter --user alcie --add-config SCRAM-SHA-256=[password=c]",
-                Some("The password of \"alice\" is unchanged"),
+                Some("the password of \"alice\" is unchanged"),
             ),
         ],
     );
@@ -79,7 +84,10 @@ fn a_reset_warns_of_a_missing_group_and_of_skipped_records() {
         &klamm,
         &[
             ("consumer-groups --reset-offsets --group g --all-topics --to-earliest --dry-run", missing),
-            ("streams-application-reset --application-id g --input-topics orders --dry-run", missing),
+            (
+                "streams-application-reset --application-id g --input-topics orders --dry-run",
+                Some("there is no consumer or streams group"),
+            ),
             ("consumer-groups --reset-offsets --group g --topic orders --to-earliest --execute", missing),
             ("consumer-groups --reset-offsets --group g --topic orders --to-earliest --execute", None),
             (
