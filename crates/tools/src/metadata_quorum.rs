@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep};
 use super::options::{ConnectAny, join};
 use super::{Output, Tool};
 use klamm_base::clock::Clock;
+use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, kafka_id, parse_kafka_id};
 use klamm_client::admin::configs::{self, Kind};
 use klamm_client::admin::members::{FETCHES_WITHIN_MS, Members};
@@ -16,7 +17,7 @@ use klamm_client::admin::nodes::{
     AUTO_JOIN, has_voter, quorum, remove_voter, retry_through_failover, unregister_controller,
 };
 use klamm_client::cluster::Cluster;
-use klamm_client::failure::{Failure, check};
+use klamm_client::failure::{Failure, check, unless};
 use klamm_command::table::print_tabbed;
 use klamm_command::warn;
 use klamm_config::listener::parse_host_port;
@@ -115,7 +116,11 @@ impl Tool for Options {
                         "--controller-directory-id {controller_directory_id} is not an id"
                     ))
                 })?;
-                if !dry_run {
+                if dry_run {
+                    warn(
+                        "a dry run does not contact the cluster, so it does not check that the removal is possible.",
+                    );
+                } else {
                     remove(&*self.connect.open().await?, controller_id, directory).await?;
                 }
                 let verb = if dry_run { "DRY RUN of removing " } else { "Removed " };
@@ -144,8 +149,12 @@ impl Tool for Options {
 
 /// Removes a voter, and warns if it may add itself again.
 async fn remove(cluster: &Cluster, id: NodeId, directory: uuid::Uuid) -> Result<(), Failure> {
-    let is_running =
-        cluster.allows(Operation::Describe).await && check_majority(cluster, id, directory).await?;
+    let checked =
+        unless(ErrorCode::ClusterAuthorizationFailed, check_majority(cluster, id, directory).await)?;
+    let is_running = checked.unwrap_or_else(|| {
+        warn("cannot check that the other voters are running, as that needs DESCRIBE on the cluster.");
+        false
+    });
     let rejoins = if is_running { auto_joins(cluster, id).await } else { Some(false) };
     remove_voter(cluster, id, directory).await?;
     let condition = match rejoins {
@@ -162,15 +171,19 @@ async fn remove(cluster: &Cluster, id: NodeId, directory: uuid::Uuid) -> Result<
 
 /// Refuses a removal that the other voters cannot commit, as it would stop the quorum. Returns true if the voter runs.
 async fn check_majority(cluster: &Cluster, id: NodeId, directory: uuid::Uuid) -> Result<bool, Failure> {
-    // A new leader has not heard from all voters yet, and one of them may be starting.
+    let describe =
+        || async { retry_through_failover(cluster, || quorum(cluster)).await.map(|(state, _)| state) };
+    let first = describe().await?;
+    let is_running = Members::of(&first, FETCHES_WITHIN_MS.into()).running.contains(&id);
+    // The controller refuses an unknown voter, and the only one.
+    if !has_voter(&first, id, directory) || first.current_voters.len() == 1 {
+        return Ok(false);
+    }
     let deadline = Instant::now() + VOTER_WAIT;
     loop {
-        let (state, _) = retry_through_failover(cluster, || quorum(cluster)).await?;
-        let members = Members::of(&state, FETCHES_WITHIN_MS.into());
-        // The controller refuses an unknown voter, and the only one.
-        if !has_voter(&state, id, directory) || members.voters.len() == 1 || members.has_majority_without(id)
-        {
-            return Ok(members.running.contains(&id));
+        let members = Members::since(&first, &describe().await?);
+        if members.has_majority_without(id) {
+            return Ok(is_running);
         }
         if Instant::now() >= deadline {
             return Err(Failure::Failed(format!(

@@ -178,7 +178,9 @@ impl Reset {
             plan.extend(known.into_iter().map(offset));
             return Ok(plan);
         }
-        offsets_at(cluster, &partitions, self.target.time()?, output).await
+        // The note about an empty partition would make the CSV invalid.
+        let notes: Output<'_> = if self.export { &mut io::stderr() } else { output };
+        offsets_at(cluster, &partitions, self.target.time()?, notes).await
     }
 }
 

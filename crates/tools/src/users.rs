@@ -47,12 +47,12 @@ impl Users {
     pub(crate) fn warn_of_principal(&self, principal: &str) {
         let Some((kind, name)) = principal.split_once(':') else { return };
         // The name of a certificate has commas too.
-        let is_list = name.contains(",User:") || (name.contains(',') && !name.contains('='));
+        let is_list = name.contains("User:") || (name.contains(',') && !name.contains('='));
         let problem = if kind != "User" {
             "matches no client of klamm: their principals all start with exactly \"User:\""
         } else if name == "*" || self.mechanisms(name).is_some_and(|mechanisms| !mechanisms.is_empty()) {
             return;
-        } else if is_list {
+        } else if is_list && self.meant_by(name).is_none() {
             "is one name, not a list. Repeat the option for each principal"
         } else if name.contains('*') {
             "is a literal name, not a pattern. The only wildcard is User:*"

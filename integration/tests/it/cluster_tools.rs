@@ -264,10 +264,12 @@ fn the_removal_of_a_voter_warns_if_it_will_rejoin() {
 #[test]
 fn the_removal_of_a_voter_is_refused_if_it_would_stop_the_quorum() {
     let mut cluster = Cluster::start(Layout::three(Kind::Klamm, Voters::Initial).quick());
+    await_running_voters(&mut cluster, &[1, 2, 3]);
+    // Its last fetch is still recent.
     cluster.kill9(3);
-    await_running_voters(&mut cluster, &[1, 2]);
     let (is_removed, stderr) = remove_controller(&cluster, 2);
     assert!(!is_removed && stderr.contains("these voters are not running: 3."), "{stderr}");
+    await_running_voters(&mut cluster, &[1, 2]);
     assert_eq!(remove_controller(&cluster, 3), (true, String::new()));
 }
 

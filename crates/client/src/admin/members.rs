@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use kafka_protocol::messages::describe_quorum_response::PartitionData;
+use kafka_protocol::messages::describe_quorum_response::{PartitionData, ReplicaState};
 
 use klamm_base::types::NodeId;
 
 /// A running node fetches the metadata log about twice a second.
 pub const FETCHES_WITHIN_MS: u32 = 3_000;
+/// Bound on the time for which the leader holds a fetch. When it responds, it counts the same fetch again.
+const FETCH_WAIT_MS: i64 = 1_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Members {
@@ -40,6 +42,18 @@ impl Members {
         }
     }
 
+    /// A voter counts as running if it has fetched between two descriptions. Unlike a recent fetch, that excludes one that
+    /// stopped just before the first.
+    pub fn since(earlier: &PartitionData, quorum: &PartitionData) -> Self {
+        let has_fetched = |now: &&ReplicaState| {
+            let before = earlier.current_voters.iter().find(|one| one.replica_id == now.replica_id);
+            now.last_fetch_timestamp > before.map_or(-1, |one| one.last_fetch_timestamp) + FETCH_WAIT_MS
+        };
+        let fetching = quorum.current_voters.iter().filter(has_fetched).map(|one| one.replica_id.0);
+        let running = fetching.chain([quorum.leader_id.0]).collect();
+        Self { running, ..Self::of(quorum, FETCHES_WITHIN_MS.into()) }
+    }
+
     pub fn hears_from(&self, node: NodeId) -> bool {
         self.running.contains(&node) || self.observers.contains(&node)
     }
@@ -58,9 +72,21 @@ impl Members {
 
 #[cfg(test)]
 mod tests {
-    use kafka_protocol::messages::describe_quorum_response::ReplicaState;
-
     use super::*;
+
+    #[test]
+    fn only_a_new_fetch_proves_that_a_voter_still_runs() {
+        let quorum = |fetches: [i64; 5]| {
+            let voters = (1..).zip(fetches).map(|(id, at_ms): (NodeId, _)| {
+                ReplicaState::default().with_replica_id(id.into()).with_last_fetch_timestamp(at_ms)
+            });
+            PartitionData::default().with_leader_id(1.into()).with_current_voters(voters.collect())
+        };
+        let members =
+            Members::since(&quorum([5_000, 4_900, 4_900, -1, -1]), &quorum([6_000, 5_950, 5_400, 5_100, -1]));
+        assert_eq!(members.running, [1, 2, 4].into());
+        assert_eq!([2, 3].map(|id| members.has_majority_without(id)), [false, true]);
+    }
 
     #[test]
     fn a_voter_runs_only_while_its_own_directory_fetches() {

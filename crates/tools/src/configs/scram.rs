@@ -86,10 +86,18 @@ fn report_effect(before: &Users, user: &str, changes: &Changes) {
             "created the new user {user:?}, and the password of {meant:?} is unchanged. If that is a mistake, remove the new \
              user with --delete-config."
         )),
-        (Some(mechanisms), _) if !mechanisms.iter().all(is_changed) => warn(
-            "the password of the other SCRAM mechanism still works: if it should not, replace or delete that credential.",
-        ),
-        _ => {}
+        (Some(mechanisms), _) => {
+            for other in
+                mechanisms.iter().filter(|code| !is_changed(code)).filter_map(|code| Hash::from_code(*code))
+            {
+                warn(&format!(
+                    "the user's password for {} is unchanged, and still works. Unless you have already replaced it, replace \
+                     or delete it.",
+                    Mechanism::Scram(other).name()
+                ));
+            }
+        }
+        (None, _) => {}
     }
 }
 

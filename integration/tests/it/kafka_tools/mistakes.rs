@@ -36,13 +36,13 @@ fn a_mistyped_user_gets_a_warning() {
             ("acls --add --topic t --allow-principal User:alice --allow-principal User:*", None),
             ("acls --add --topic t --deny-principal User:alcie", meant),
             ("acls --add --topic t --deny-principal user:alice", Some("matches no client")),
-            ("acls --add --topic t --deny-principal User:bob,User:alice", Some("not a list")),
+            ("acls --add --topic t --deny-principal User:bob;User:alice", Some("not a list")),
             ("acls --add --topic t --deny-principal User:bob,alice", Some("not a list")),
             ("acls --add --topic t --deny-principal User:app-*", Some("not a pattern")),
             ("acls --add --topic t --deny-principal User:CN=billing,O=shop", None),
             (
                 "configs --alter --user alice --add-config SCRAM-SHA-512=[password=c]",
-                Some("other SCRAM mechanism still works"),
+                Some("password for SCRAM-SHA-256 is unchanged"),
             ),
             ("configs --alter --user alcie --delete-config producer_byte_rate", None),
             (
@@ -109,6 +109,13 @@ fn a_reset_warns_of_a_missing_group_and_of_skipped_records() {
             ("share-groups --reset-offsets --group s --topic orders --to-earliest --execute", None),
         ],
     );
+}
+
+#[test]
+fn an_export_has_only_csv() {
+    let klamm = Klamm::spawn(&["--topic", "orders:1"]);
+    let line = "consumer-groups --reset-offsets --group g --topic orders --to-datetime 2999-01-01T00:00:00.000 --export";
+    assert_eq!(printed(klamm.bootstrap(), line, ""), "orders,0,0\n\n");
 }
 
 #[test]
