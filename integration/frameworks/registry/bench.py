@@ -25,6 +25,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 ON = "--schema-registry=127.0.0.1:0"
 STARTS = 21
 SCHEMAS = 10_000
+VERSIONS = 1_000
+WIDE_FIELDS = 300
 ROUNDS = 3
 # The JVM compiles Apicurio's code meanwhile.
 WARM_UP_SECONDS = 60
@@ -61,8 +63,8 @@ def klamm(directory: str, *options: str) -> Iterator[Broker]:
         )
 
 
-def rss_mb(pid: int) -> float:
-    return int(re.search(r"VmRSS:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) / 1024
+def rss_mb(pid: int, field: str = "VmRSS") -> float:
+    return int(re.search(rf"{field}:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) / 1024
 
 
 def cpu_seconds(pid: int) -> float:
@@ -110,6 +112,21 @@ def load(directory: str) -> None:
         for number in range(SCHEMAS):
             register(broker.registry, f"s{number}", number)
     restart(f"with {SCHEMAS:,} schemas", directory)
+
+
+def versions(directory: str) -> None:
+    """Registers versions of a wide record under BACKWARD. Each replaces one optional field."""
+    with klamm(directory, ON) as broker:
+        costs = []
+        for first in range(VERSIONS):
+            names = (f"field_{index}" for index in range(first, first + WIDE_FIELDS))
+            fields = [{"name": name, "type": ["null", "string"], "default": None} for name in names]
+            schema = json.dumps({"type": "record", "name": "Wide", "fields": fields})
+            before = cpu_seconds(broker.pid)
+            call(f"{broker.registry}/subjects/wide/versions", {"schema": schema})
+            costs.append((cpu_seconds(broker.pid) - before) * 1000)
+        cell = f"{median(costs[:20]):.0f} ms; {median(costs[-20:]):.0f} ms; {rss_mb(broker.pid, 'VmHWM'):.0f} MB"
+    show(f"CPU for each of the first and the last 20 of {VERSIONS:,} versions; peak RSS", cell, "")
 
 
 @contextmanager
@@ -189,7 +206,7 @@ def validation(directory: str) -> None:
 
 
 def main() -> None:
-    parts = {part.__name__: part for part in (start, load, lookups, validation)}
+    parts = {part.__name__: part for part in (start, load, versions, lookups, validation)}
     show("measure", "on", "off")
     print("|---|---:|---:|")
     for name in sys.argv[1:] or parts:
