@@ -90,9 +90,11 @@ case "$OS" in
   Darwin) FLAGS="$FLAGS -DOS_MACOSX -DHAVE_FULLFSYNC" ;;
   *) fail "$OS is not supported: klamm builds on Linux and, untested, on macOS." ;;
 esac
+CRC32C_SOURCE=""
 case "$ARCH" in
   x86_64)
-    FLAGS="$FLAGS -msse4.2 -mpclmul"
+    # Only the checksum gets more than the baseline's instructions. So no static initializer fails before klamm has checked the CPU.
+    CRC32C_SOURCE="$PWD/scripts/rocksdb-crc32c.cc"
     if [ -z "$TRIPLE" ] && [ -r /proc/cpuinfo ] && ! grep -qw sse4_2 /proc/cpuinfo; then
       fail "this processor has no SSE4.2 (Intel since 2008, AMD since 2011), which klamm needs."
     fi
@@ -114,7 +116,7 @@ UNUSED="$UNUSED"'|secondary_index|simulator_cache|sorted_run|transactions/(lock|
 
 COMPILER="$("$CXX" --version 2>/dev/null | head -n 1)" || fail "there is no C++ compiler ($CXX): run 'make setup'."
 hash_of_input() { if command -v sha256sum >/dev/null; then sha256sum; else shasum -a 256; fi; }
-KEY="$(echo "$COMPILER $OS $ARCH $FLAGS -O1 -O2 $HOT ${CXXFLAGS:-} $UNUSED" | hash_of_input | cut -c 1-16)"
+KEY="$(echo "$COMPILER $OS $ARCH $FLAGS -O1 -O2 $HOT ${CXXFLAGS:-} $UNUSED${CRC32C_SOURCE:+$(cat "$CRC32C_SOURCE")}" | hash_of_input | cut -c 1-16)"
 OUT="$CACHE/rocksdb-$VERSION-$KEY"
 
 if [ -n "${ROCKSDB_LIB_DIR:-}" ]; then
@@ -158,6 +160,7 @@ UNITS="${UNITS:-8}"
 # The units: for each optimization level, the crate's list of files in its own order, cut into runs of about the same number of bytes.
 grep -v '^[[:space:]]*$' "$SOURCE/rocksdb_lib_sources.txt" | tr -d "[:blank:]\r" | grep -vx util/build_version.cc | grep -vE "$UNUSED" >"$BUILD/sources"
 while read -r file; do
+  [[ -z "$CRC32C_SOURCE" || $file != util/crc32c.cc ]] || continue
   if [[ $file =~ $HOT ]]; then level=O2; else level=O1; fi
   echo "$(wc -c <"$SOURCE/rocksdb/$file") $file $level"
 done <"$BUILD/sources" >"$BUILD/sizes"
@@ -182,7 +185,7 @@ compile() { # LEVEL-UNIT.cc
     return 0
   fi
   lines="$(wc -l <"$1")"
-  if [ "$lines" -le 1 ] || [ "$1" = O1-version.cc ]; then
+  if [[ $lines -le 1 || $1 != *-unit* ]]; then
     echo "rocksdb.sh: this does not compile: $(cat "$1")" >&2
     cat "$unit.log" >&2
     return 1
@@ -201,6 +204,13 @@ cd "$BUILD"
 # Exit code 255 stops xargs. The compilers do not inherit the lock: one that outlives an interrupted run must not block the next.
 ls O2-*.cc O1-*.cc | xargs -P "$JOBS" -n 1 bash -c 'compile "$1" || exit 255' compile 9>&- ||
   fail "RocksDB does not compile with $COMPILER; see above."
+if [ -n "$CRC32C_SOURCE" ]; then
+  for unit in O2-crc32c-{choice,sse42,pclmul}.cc; do cp "$CRC32C_SOURCE" "$unit"; done
+  compile O2-crc32c-choice.cc &&
+    FLAGS="$FLAGS -DCRC32C_SSE42 -msse4.2" compile O2-crc32c-sse42.cc &&
+    FLAGS="$FLAGS -DCRC32C_PCLMUL -msse4.2 -mpclmul" compile O2-crc32c-pclmul.cc ||
+    fail "RocksDB's CRC32C does not compile with $COMPILER; see above."
+fi
 "${AR:-ar}" crs librocksdb.a ./O2-*.o ./O1-*.o
 find . -type f ! -name librocksdb.a -delete
 chmod 755 .

@@ -41,7 +41,7 @@ const MANIFEST_BYTES: usize = 1 << 20;
 /// True when compiled for processors with CRC32C instructions. RocksDB decides at compile time, and every
 /// written byte is checksummed. `.cargo/config.toml` sets the flags.
 pub(crate) const HAS_FAST_CHECKSUMS: bool = cfg!(any(
-    all(target_feature = "sse4.2", target_feature = "pclmulqdq"),
+    target_feature = "sse4.2",
     target_feature = "crc",
     not(any(target_arch = "x86_64", target_arch = "aarch64"))
 ));
