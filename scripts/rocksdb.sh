@@ -93,7 +93,7 @@ esac
 CRC32C_SOURCE=""
 case "$ARCH" in
   x86_64)
-    # Only the checksum gets more than the baseline's instructions. So no static initializer fails before klamm has checked the CPU.
+    # Only the checksum needs more than the baseline's instructions.
     CRC32C_SOURCE="$PWD/scripts/rocksdb-crc32c.cc"
     if [ -z "$TRIPLE" ] && [ -r /proc/cpuinfo ] && ! grep -qw sse4_2 /proc/cpuinfo; then
       fail "this processor has no SSE4.2 (Intel since 2008, AMD since 2011), which klamm needs."

@@ -61,7 +61,7 @@ system() {
     problems+=$'\n  chromium-headless-shell, which only Debian packages'
   [ -z "$problems" ] || fail "'make test-all' needs these on the PATH; 'make test' does not:$problems"
 
-  install_missing default-jdk-headless:javac maven:mvn golang-go:go shellcheck e2fsprogs:mkfs.ext4 \
+  install_missing default-jdk-headless:javac maven:mvn golang-go:go shellcheck e2fsprogs:mkfs.ext4 qemu-user:qemu-x86_64 \
     protobuf-compiler:protoc libprotobuf-dev:/usr/include/google/protobuf/timestamp.proto \
     pkg-config zlib1g-dev:/usr/include/zlib.h libzstd-dev:/usr/include/zstd.h libssl-dev:/usr/include/openssl/ssl.h \
     chromium-headless-shell fonts-dejavu-core:/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf

@@ -27,6 +27,7 @@ SUITES = {
     "differential": "integration/differential/run -seed 0 -seeds 24 -minutes 60 -restarts=false",
     "differential_new_seeds": "integration/differential/run -all-apis",
     "differential_kafka_3": "integration/differential/run -kafka-version 3.9 -minutes 3",
+    "old_cpus": "scripts/test-old-cpus.sh",
     "released": "scripts/test-released.sh",
     "packages": "make test-packages-debug",
     "static_packages": "env -u KLAMM_BIN make test-packages",

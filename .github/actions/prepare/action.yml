@@ -22,5 +22,5 @@ runs:
           ~/.cache/klamm
           ~/.m2/repository
           /usr/local/cargo/registry
-        key: klamm-${{ github.job }}-${{ hashFiles('Cargo.*', 'rust-toolchain.toml', 'scripts/rocksdb.sh', 'integration/clients/**', 'integration/frameworks/**') }}
+        key: klamm-${{ github.job }}-${{ hashFiles('Cargo.*', 'rust-toolchain.toml', 'scripts/rocksdb*', 'integration/clients/**', 'integration/frameworks/**') }}
         restore-keys: klamm-
