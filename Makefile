@@ -6,7 +6,14 @@ SHELL := /bin/bash
 # Cache for RocksDB, dependencies and test clients. Outside the clone, so that all clones on a machine share it.
 export KLAMM_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/klamm
 export PATH := $(PATH):$(KLAMM_CACHE)/prometheus/usr/bin
-TARGET_DIR := $(abspath $(or $(CARGO_TARGET_DIR),target))
+
+# The clone's path may contain any character, so it appears in no rule: paths are relative, and the shell makes them absolute.
+escape = $(subst $() ,\ ,$(1))
+absolute = $(if $(filter /% ~%,$(firstword $(1))),,"$$PWD"/)$(1)
+TARGET_DIR := $(call escape,$(or $(CARGO_TARGET_DIR),target))
+ABSOLUTE_TARGET_DIR := $(call absolute,$(TARGET_DIR))
+GIVEN_BIN := $(call escape,$(KLAMM_BIN))
+DEBUG_BIN := $(call absolute,$(or $(GIVEN_BIN),$(TARGET_DIR)/debug/klamm))
 
 # Arguments for klamm: make run ARGS="--topic orders:6"
 ARGS ?=
@@ -48,7 +55,7 @@ export KLAMM_COMMIT ?= $(shell git rev-parse --short=8 HEAD 2>/dev/null)
 CARGO_TEST := cargo test --workspace --locked
 PROTOCOL_TESTS := $(patsubst %,--test %,$(basename $(notdir $(wildcard protocol-tests/tests/*))))
 # Only from the command line: an exported KLAMM_BIN would silently replace the code under test.
-RUNNER := python3 -B scripts/runner $(if $(filter command,$(origin KLAMM_BIN)),--klamm $(KLAMM_BIN)) $(if $(SLOTS),--slots $(SLOTS))
+RUNNER := python3 -B scripts/runner $(if $(filter command,$(origin KLAMM_BIN)),--klamm $(GIVEN_BIN)) $(if $(SLOTS),--slots $(SLOTS))
 # One test at a time, with its reports and without a timeout.
 LONG_RUNNER := $(RUNNER) --live --slots $(or $(SLOTS),1)
 restore_dependencies = @scripts/dependencies.sh restore $(TARGET_DIR) $(1) || echo "Cannot copy the compiled dependencies, see above. They are compiled instead." >&2
@@ -127,11 +134,11 @@ test-integration: setup-test test-build ## Real clients, clusters, kills and Pro
 
 .PHONY: test-console
 test-console: setup-console $(if $(KLAMM_BIN),,test-build) ## The web console in Chromium. KLAMM_BIN=… tests that binary without a build
-	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/console/run
+	KLAMM_BIN=$(DEBUG_BIN) integration/console/run
 
 .PHONY: test-manual
 test-manual: setup-test test-build ## The examples of README.md and docs/, as they are printed
-	KLAMM_BIN=$(TARGET_DIR)/debug/klamm integration/manual/run -n 3 --ignore=test_back_to_kafka.py
+	KLAMM_BIN=$(ABSOLUTE_TARGET_DIR)/debug/klamm integration/manual/run -n 3 --ignore=test_back_to_kafka.py
 
 .PHONY: test-list
 test-list: setup-core test-build ## Print every test with its tier
@@ -151,6 +158,10 @@ setup-test: setup-system setup-core ## Install all clients and tools of `make te
 test-long: setup-test test-build ## Long variants: all frameworks, 200 cluster restarts, the upgrade from the last release and its tests, the static packages, Kubernetes
 	scripts/released-binary.sh
 	KLAMM_FRAMEWORKS=long KLAMM_RESTARTS=200 $(LONG_RUNNER) long 'it::frameworks_*' 'it::cluster_restarts::*'
+
+.PHONY: test-released
+test-released: setup-test $(if $(KLAMM_BIN),,test-build) ## The manual and the package tests of the latest release, with this code. ARGS="manual lab" selects parts
+	KLAMM_BIN=$(DEBUG_BIN) scripts/test-released.sh $(ARGS)
 
 # Number of seeds for the simulation, or one seed and one world of crates/sim.
 SEEDS ?= 2000
@@ -186,7 +197,7 @@ lifetime: setup-core test-build ## Age random clusters under faults and maintena
 
 .PHONY: differential
 differential: $(if $(KLAMM_BIN),,test-build) ## Compare the answers to random requests with Apache Kafka's for MINUTES=10. KAFKA_VERSION=3.9; SEED=7 replays one sequence
-	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/differential/run -minutes $(MINUTES) $(if $(KAFKA_VERSION),-kafka-version $(KAFKA_VERSION)) \
+	KLAMM_BIN=$(DEBUG_BIN) integration/differential/run -minutes $(MINUTES) $(if $(KAFKA_VERSION),-kafka-version $(KAFKA_VERSION)) \
 	  $(if $(SEED),-seed $(SEED) $(if $(filter file,$(origin MINUTES)),-seeds 1)) $(ARGS)
 
 .PHONY: torture
@@ -201,7 +212,7 @@ torture-kill: setup-core test-build ## Kill a broker under load KILLS=2000 times
 fuzz: setup-tools ## Fuzz the decoding of requests until stopped, with nightly Rust. FUZZ=security fuzzes logins, FUZZ=schemas the schema formats; FUZZ_ARGS="…" are libFuzzer's arguments
 	cargo +nightly --version >/dev/null 2>&1 || rustup toolchain install nightly --profile minimal
 	cargo fuzz --version >/dev/null 2>&1 || cargo install cargo-fuzz@0.13.2 --locked
-	mkdir -p $(TARGET_DIR) && cd protocol-tests/.fuzz && rustc --edition 2024 -o $(TARGET_DIR)/fuzz-seeds ../fuzz/seeds.rs && $(TARGET_DIR)/fuzz-seeds
+	mkdir -p $(TARGET_DIR) && seeds=$(ABSOLUTE_TARGET_DIR)/fuzz-seeds && cd protocol-tests/.fuzz && rustc --edition 2024 -o "$$seeds" ../fuzz/seeds.rs && "$$seeds"
 	cd protocol-tests && cargo +nightly fuzz run --fuzz-dir .fuzz --features $(FUZZ) $(FUZZ_FLAGS) $(FUZZ) -- $(FUZZ_ARGS)
 
 .PHONY: interop
@@ -210,7 +221,7 @@ interop: setup-core test-build ## Test clusters with nodes of both klamm and Apa
 
 .PHONY: migration
 migration: setup-core test-build ## Migrate a cluster of Apache Kafka to klamm under load; writes target/migration-transcript.md
-	KLAMM_TRANSCRIPT=$(TARGET_DIR)/migration-transcript.md $(LONG_RUNNER) 'it::interop::a_cluster_of_kafka*'
+	KLAMM_TRANSCRIPT=$(ABSOLUTE_TARGET_DIR)/migration-transcript.md $(LONG_RUNNER) 'it::interop::a_cluster_of_kafka*'
 
 .PHONY: frameworks
 frameworks: export KLAMM_FRAMEWORKS := long
@@ -219,7 +230,7 @@ frameworks: setup-test test-build ## Test frameworks (Kafka Streams, Kafka Conne
 
 .PHONY: lab-repeat
 lab-repeat: $(if $(KLAMM_BIN),,test-build) ## Run the lab's Python and Go tests TIMES=100 times, JOBS=4 at once. ARGS="…" are pytest's arguments
-	KLAMM_BIN=$(abspath $(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm)) integration/lab/repeat $(TIMES) $(or $(JOBS),4) $(ARGS)
+	KLAMM_BIN=$(DEBUG_BIN) integration/lab/repeat $(TIMES) $(or $(JOBS),4) $(ARGS)
 
 ##@ Checks and maintenance
 
@@ -231,7 +242,7 @@ check: setup-tools ## Check that everything compiles
 STEPS ?=
 .PHONY: check-platforms
 check-platforms: setup-tools ## On Linux: clippy for macOS and Linux on ARM, and link for macOS. STEPS="macos linux link"
-	@scripts/check-platforms.sh $(TARGET_DIR) $(STEPS)
+	@scripts/check-platforms.sh $(ABSOLUTE_TARGET_DIR) $(STEPS)
 
 .PHONY: lint-scripts
 lint-scripts: ## Linters and type checkers for the other languages, except in the packages that lint-packages checks
@@ -241,7 +252,7 @@ lint-scripts: ## Linters and type checkers for the other languages, except in th
 FUZZ_MANIFEST := --manifest-path protocol-tests/.fuzz/Cargo.toml
 .PHONY: lint-fuzz
 lint-fuzz: setup-tools ## Type-check and lint the fuzz targets, with stable Rust
-	CUSTOM_LIBFUZZER_PATH=$(TARGET_DIR)/libfuzzer.a cargo clippy $(FUZZ_MANIFEST) --target-dir $(TARGET_DIR) --all-features --locked -- -D warnings
+	CUSTOM_LIBFUZZER_PATH=$(ABSOLUTE_TARGET_DIR)/libfuzzer.a cargo clippy $(FUZZ_MANIFEST) --target-dir $(TARGET_DIR) --all-features --locked -- -D warnings
 	clippy-driver --edition 2024 --emit metadata --out-dir $(TARGET_DIR) -D warnings protocol-tests/fuzz/seeds.rs
 	rustfmt --edition 2024 --check protocol-tests/fuzz/seeds.rs protocol-tests/fuzz/fuzz_targets/*.rs
 
@@ -263,11 +274,11 @@ docs: setup ## Update the generated tables of the manual, and add new interfaces
 
 .PHONY: site
 site: ## Build the manual as a searchable website in target/site/html, and check its links; installs mdBook with micromamba
-	@. scripts/apt.sh && . scripts/conda.sh && conda_programs mdbook mdbook=0.5.2 && python3 -B scripts/manual-site.py $(TARGET_DIR)/site
+	@. scripts/apt.sh && . scripts/conda.sh && conda_programs mdbook mdbook=0.5.2 && python3 -B scripts/manual-site.py $(ABSOLUTE_TARGET_DIR)/site
 
 .PHONY: console-screenshots
 console-screenshots: setup-console $(if $(KLAMM_BIN),,test-build) ## Every page of the console in light, dark and 360 px, into target/screenshots
-	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/console/screenshots $(TARGET_DIR)/screenshots
+	KLAMM_BIN=$(DEBUG_BIN) integration/console/screenshots $(ABSOLUTE_TARGET_DIR)/screenshots
 
 .PHONY: clean
 clean: ## Remove the build output of this clone; the cache is kept
@@ -277,52 +288,52 @@ clean: ## Remove the build output of this clone; the cache is kept
 
 # Partial runs, and those of another binary, replace neither the committed report nor the rounds of a full run.
 BENCH_PARTIAL := $(ONLY)$(QUICK)$(NO_PEERS)$(KLAMM_BIN)$(DYNAMIC_BIN)$(BASELINE)
-BENCH_DIR := $(TARGET_DIR)/bench$(if $(BENCH_PARTIAL),/partial)
+BENCH_DIR := $(ABSOLUTE_TARGET_DIR)/bench$(if $(BENCH_PARTIAL),/partial)
 # The workload slow-disk injects its limit with LD_PRELOAD, which the static binary ignores. make has to know whether it
 # is selected before the program runs, which refuses a --dynamic that it would not use.
 BENCH_BUILDS_DYNAMIC = $(if $(KLAMM_BIN)$(DYNAMIC_BIN),,$(if $(ONLY),$(filter $(addsuffix %,$(shell echo $(ONLY) | tr , " ")),slow-disk),$(if $(QUICK),,yes)))
-BENCH_DYNAMIC = $(if $(BENCH_BUILDS_DYNAMIC),$(TARGET_DIR)/release/klamm,$(DYNAMIC_BIN))
+BENCH_DYNAMIC = $(if $(BENCH_BUILDS_DYNAMIC),$(ABSOLUTE_TARGET_DIR)/release/klamm,$(call escape,$(DYNAMIC_BIN)))
 .PHONY: bench
 bench: $(if $(KLAMM_BIN),,dist/klamm) $(if $(BENCH_BUILDS_DYNAMIC),build) $(if $(NO_PEERS),,setup-bench) ## Compare klamm with Apache Kafka; writes docs/benchmarks/benchmarks.md. QUICK=1, ONLY=produce-12,start, RESUME=1, BASELINE=FILE
-	ulimit -n "$$(ulimit -Hn)"; cargo run --profile dist --locked -p bench --example bench -- compare --klamm $(or $(KLAMM_BIN),dist/klamm) \
+	ulimit -n "$$(ulimit -Hn)"; cargo run --profile dist --locked -p bench --example bench -- compare --klamm $(or $(GIVEN_BIN),dist/klamm) \
 	  --scratch $(BENCH_DIR) --report $(if $(BENCH_PARTIAL),$(BENCH_DIR),docs/benchmarks)/benchmarks.md $(if $(QUICK),--quick) $(if $(FULL),--full) \
 	  $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(REPEATS),--repeats $(REPEATS)) $(if $(RESUME),--resume) \
-	  $(if $(NO_PEERS),--klamm-only) $(if $(BASELINE),--baseline $(BASELINE)) $(if $(BENCH_DYNAMIC),--dynamic $(BENCH_DYNAMIC))
+	  $(if $(NO_PEERS),--klamm-only) $(if $(BASELINE),--baseline $(call escape,$(BASELINE))) $(if $(BENCH_DYNAMIC),--dynamic $(BENCH_DYNAMIC))
 
 .PHONY: bench-recovery
 bench-recovery: dist/klamm setup-bench ## Measure how long clusters of klamm and of Apache Kafka take to recover; writes docs/benchmarks/failover.md
-	KLAMM_BIN=$(CURDIR)/dist/klamm cargo run --profile dist --locked -p bench --example bench -- recovery --report docs/benchmarks/failover.md --rounds $(or $(ROUNDS),3)
+	KLAMM_BIN="$$PWD"/dist/klamm cargo run --profile dist --locked -p bench --example bench -- recovery --report docs/benchmarks/failover.md --rounds $(or $(ROUNDS),3)
 
 # Sizes of the store in megabytes. A run with other sizes does not replace the committed report.
 SIZES ?=
 .PHONY: bench-storage
 bench-storage: dist/klamm ## Measure write amplification and how disk space is reclaimed; writes docs/benchmarks/storage-benchmarks.md. SIZES=100,500 in MB
-	KLAMM_BIN=$(CURDIR)/dist/klamm cargo run --profile dist --locked -p bench --example bench -- storage --scratch $(TARGET_DIR)/bench \
+	KLAMM_BIN="$$PWD"/dist/klamm cargo run --profile dist --locked -p bench --example bench -- storage --scratch $(ABSOLUTE_TARGET_DIR)/bench \
 	  $(if $(SIZES),--sizes $(SIZES) --report $(TARGET_DIR)/bench/storage-benchmarks.md,--report docs/benchmarks/storage-benchmarks.md)
 
 .PHONY: bench-lab
 bench-lab: dist/klamm ## Measure what clusters of the lab cost, with their snapshots, clocks and seeds
-	KLAMM_BIN=$(CURDIR)/dist/klamm integration/lab/bench
+	KLAMM_BIN="$$PWD"/dist/klamm integration/lab/bench
 
 .PHONY: bench-registry
 bench-registry: dist/klamm setup-bench ## Measure the schema registry, its lookups next to Apicurio's, and schema validation
-	KLAMM_BIN=$(CURDIR)/dist/klamm integration/frameworks/registry/bench
+	KLAMM_BIN="$$PWD"/dist/klamm integration/frameworks/registry/bench
 
 .PHONY: bench-sql
 bench-sql: dist/klamm ## Measure klamm sql over a million records (or RECORDS), next to the sqlite3 shell
-	KLAMM_BIN=$(CURDIR)/dist/klamm integration/frameworks/duckdb/bench $(RECORDS)
+	KLAMM_BIN="$$PWD"/dist/klamm integration/frameworks/duckdb/bench $(RECORDS)
 
 .PHONY: bench-console
 bench-console: dist/klamm setup-test ## Measure the console: its cost when idle, its pages with 50,000 topics, and a search of 1 GB
-	KLAMM_BIN=$(CURDIR)/dist/klamm python3 -B integration/console/bench.py
+	KLAMM_BIN="$$PWD"/dist/klamm python3 -B integration/console/bench.py
 
 .PHONY: bench-tiered
 bench-tiered: dist/klamm setup-test ## Measure CPU and memory of tiered storage for 1 GB (or GB), next to Apache Kafka
-	KLAMM_BIN=$(CURDIR)/dist/klamm python3 -B integration/frameworks/object-stores/bench.py $(or $(GB),1)
+	KLAMM_BIN="$$PWD"/dist/klamm python3 -B integration/frameworks/object-stores/bench.py $(or $(GB),1)
 
 .PHONY: bench-backup
 bench-backup: dist/klamm setup-core ## Measure a backup, a second one and a restore of 1 GB (or GB), next to copying and hashing the same bytes
-	KLAMM_BIN=$(CURDIR)/dist/klamm python3 -B integration/frameworks/object-stores/bench_backup.py $(or $(GB),1)
+	KLAMM_BIN="$$PWD"/dist/klamm python3 -B integration/frameworks/object-stores/bench_backup.py $(or $(GB),1)
 
 # cargo also builds the binary for a benchmark, with the crates' test-util features. It must not replace target/dist/klamm.
 .PHONY: bench-micro
@@ -333,7 +344,7 @@ bench-micro: setup ## Micro-benchmarks of the steps of a request (criterion). FI
 flame: setup ## Profile klamm with perf under WORKLOAD=produce, consume, requests or latency; writes target/flame
 	cargo build --profile profiling --locked -p klamm
 	cargo build --profile dist --locked -p bench --example bench
-	FLAME_TARGET=$(TARGET_DIR) scripts/flame.sh $(WORKLOAD) $(SECONDS_OF_LOAD)
+	FLAME_TARGET=$(ABSOLUTE_TARGET_DIR) scripts/flame.sh $(WORKLOAD) $(SECONDS_OF_LOAD)
 
 ##@ Packages
 
@@ -346,11 +357,12 @@ package = @set -e; for package in $(PACKAGES); do scripts/package-$$package.sh $
 # Makes dist/klamm out of date when TARGET changes.
 TARGET_STAMP := $(TARGET_DIR)/dist-for-$(or $(TARGET),host)
 $(TARGET_STAMP):
-	@mkdir -p $(TARGET_DIR) && rm -f $(TARGET_DIR)/dist-for-* && touch $@
+	@mkdir -p $(TARGET_DIR) && rm -f $(TARGET_DIR)/dist-for-* && touch "$@"
 
-DIST_INPUTS := Cargo.toml Cargo.lock rust-toolchain.toml .cargo/config.toml packages/binary/nss.c scripts/package-binary.sh scripts/rocksdb.sh
+DIST_INPUTS := Cargo.toml Cargo.lock rust-toolchain.toml .cargo/config.toml packages/binary/nss.c scripts/package-binary.sh scripts/rocksdb.sh \
+  scripts/rocksdb-crc32c.cc
 dist/klamm: $(TARGET_STAMP) $(DIST_INPUTS) $(shell find src crates -type f) | setup ## The fully optimized, static binary of the packages and benchmarks
-	scripts/package-binary.sh $(TARGET_DIR)
+	scripts/package-binary.sh $(ABSOLUTE_TARGET_DIR)
 
 .PHONY: packages
 packages: $(if $(KLAMM_BIN),,dist/klamm) ## Everything that users install, into dist/: program, wheel, npm packages, jar, .deb, image, chart. PACKAGES="python node"
@@ -372,12 +384,12 @@ test-packages: packages ## Install each package outside the clone and run its ma
 # The Go module carries no program, and integration/tests/it/lab.rs tests it. Without its symbols the program packs much faster.
 .PHONY: test-packages-debug
 test-packages-debug: $(if $(KLAMM_BIN),,test-build) ## test-packages for Python, Node.js and Java with the debug binary, which dist/ has afterwards
-	strip -o $(TARGET_DIR)/klamm-stripped $(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm)
-	$(MAKE) test-packages PACKAGES="python node java" KLAMM_BIN=$(TARGET_DIR)/klamm-stripped
+	strip -o $(TARGET_DIR)/klamm-stripped $(DEBUG_BIN)
+	$(MAKE) test-packages PACKAGES="python node java" KLAMM_BIN=$(ABSOLUTE_TARGET_DIR)/klamm-stripped
 
 .PHONY: test-kubernetes
 test-kubernetes: $(if $(KLAMM_BIN),,dist/klamm) ## The Helm chart on a real single-node Kubernetes, under load; needs root. ARGS="…" are pytest's arguments
-	KLAMM_BIN=$(abspath $(or $(KLAMM_BIN),dist/klamm)) integration/kubernetes/run $(TARGET_DIR)/test-logs $(ARGS)
+	KLAMM_BIN=$(call absolute,$(or $(GIVEN_BIN),dist/klamm)) integration/kubernetes/run $(TARGET_DIR)/test-logs $(ARGS)
 
 .PHONY: test-compose
 test-compose: $(if $(KLAMM_BIN),,dist/klamm) ## The Compose files of examples/, under podman; needs root
@@ -394,15 +406,15 @@ AARCH64_PACKAGES = $(filter-out helm,$(PACKAGES))
 .PHONY: test-aarch64
 test-aarch64: $(if $(PEER),,build) ## Cross-build the packages for ARM and run their program under qemu, in turns with this machine's program or PEER
 	$(MAKE) packages TARGET=aarch64-unknown-linux-gnu PACKAGES="$(AARCH64_PACKAGES)"
-	PEER=$(abspath $(or $(PEER),$(TARGET_DIR)/release/klamm)) scripts/test-aarch64.sh $(AARCH64_PACKAGES)
+	PEER=$(call absolute,$(or $(call escape,$(PEER)),$(TARGET_DIR)/release/klamm)) scripts/test-aarch64.sh $(AARCH64_PACKAGES)
 
 .PHONY: test-release
 test-release: $(if $(KLAMM_BIN),,test-build) ## Test the GitHub action, and the publishing steps of a release against stand-ins
-	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/release/run test_action.py test_release.py test_wheel.py
+	KLAMM_BIN=$(DEBUG_BIN) integration/release/run test_action.py test_release.py test_wheel.py
 
 .PHONY: rehearse-release
 rehearse-release: $(if $(KLAMM_BIN),,test-build) ## Publish a release to registries on loopback, install it by name and run it; needs root. ARGS="…" are pytest's arguments
-	KLAMM_BIN=$(or $(KLAMM_BIN),$(TARGET_DIR)/debug/klamm) integration/release/rehearsal/run $(ARGS)
+	KLAMM_BIN=$(DEBUG_BIN) integration/release/rehearsal/run $(ARGS)
 
 # Steps of other targets, which `make help` does not list.
 
