@@ -136,6 +136,55 @@ def test_one_line(machine: Machine, examples: list[Example]) -> None:
     assert carol.is_refused("authorization failed", "orders-eu")
 
 
+@runs("security/dry-run")
+def test_dry_run(machine: Machine, examples: list[Example]) -> None:
+    machine.write("users", "admin:secret\nbob:secret2\n")
+    machine.serve("klamm --users-file users --topic orders").stop()
+    bob = Client(machine, options=login("bob", "secret2", "SASL_PLAINTEXT"))
+
+    broker = machine.serve(examples[0])
+    bob.round_trip()
+    assert "User:bob may not WRITE TOPIC:orders" in machine.run("klamm denied")
+    broker.stop()
+
+    machine.serve(examples[0].replace(" --override klamm.acl.dry.run=true", ""))
+    assert bob.is_refused("authorization failed")
+    assert bob.consume("orders") == ["round trip"]
+
+
+@runs(*(f"security/{name}" for name in ("client", "revoke", "rescue", "repair")))
+def test_revocation_and_lockout(machine: Machine, examples: list[Example]) -> None:
+    client, revoke, rescue, repair = examples
+    usual = "klamm --tls --user admin:secret --allow 'admin: all'"
+    with_bob = f"{usual} --user bob:secret2 --allow 'bob: write payments' --topic payments"
+    settings = client.replace("/home/you", str(machine.home))
+    machine.write("admin.properties", settings)
+    machine.write("rescue.properties", settings.replace("admin", "rescue").replace("secret", "secret5"))
+    bob = Client(machine, options=f"{TRUST} {login('bob', 'secret2')}")
+    list_acls = "klamm acls --list --command-config admin.properties"
+
+    broker = machine.serve(with_bob)
+    bob.produce("payments", "1")
+    machine.run(revoke)
+    machine.run(
+        "klamm acls --remove --force --allow-principal User:admin --operation ALL --cluster "
+        "--command-config admin.properties"
+    )
+    broker.stop()
+
+    broker = machine.serve(with_bob)
+    assert bob.is_refused("authorization failed", "payments")
+    assert machine.attempt(list_acls).returncode != 0
+    broker.stop()
+
+    broker = machine.serve(rescue)
+    machine.run(repair)
+    broker.stop()
+
+    machine.serve(usual)
+    assert "rescue" not in machine.run(list_acls)
+
+
 @pytest.mark.parametrize(
     ("options", "warnings"),
     [("--user a:b", 1), ("--user a:b --override klamm.http.trust.loopback=true", 0), ("", 0)],

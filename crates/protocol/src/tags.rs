@@ -2,12 +2,13 @@
 
 pub const ACTIVITY: u16 = u16::from_be_bytes(*b"ka");
 pub const BACKUP: u16 = u16::from_be_bytes(*b"kb");
+pub const DECLARATION: u16 = u16::from_be_bytes(*b"kd");
 pub const IMPERSONATION: u16 = u16::from_be_bytes(*b"kl");
 pub const COMPACTED: u16 = u16::from_be_bytes(*b"kt");
 pub const REGISTRY: u16 = u16::from_be_bytes(*b"ks");
 
 /// API, tag and purpose, for the manual.
-pub const ALL: [(&str, u16, &str); 5] = [
+pub const ALL: [(&str, u16, &str); 6] = [
     ("ApiVersions", IMPERSONATION, "impersonation of a user by a node"),
     (
         "DescribeCluster",
@@ -19,6 +20,11 @@ pub const ALL: [(&str, u16, &str); 5] = [
         "Fetch",
         COMPACTED,
         "for a follower, how far the leader has compacted and has removed expired tombstones, and where the leader epochs of those records start",
+    ),
+    (
+        "IncrementalAlterConfigs",
+        DECLARATION,
+        "the users and ACLs in a starting node's options in JSON, and what the active controller did with them",
     ),
     ("Produce", REGISTRY, "the schema registry's conditional append to `_schemas`"),
 ];

@@ -601,8 +601,7 @@ impl Cluster {
     pub fn controller(&mut self) -> i32 {
         self.until("an active controller", |cluster| {
             let up = cluster.nodes.iter().filter(|node| node.is_up() && node.is_broker());
-            let bootstrap = up.map(Node::address).collect();
-            Routes::new(bootstrap).quorum_leader()
+            cluster.routes_to(up.map(|node| node.id)).quorum_leader()
         })
     }
 

@@ -1,19 +1,20 @@
 //! Users and ACLs of `--user` and `--allow` across restarts.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::cluster::settings;
 use crate::{Broker, Settings, Startup};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_metadata::command::{CredentialChange, NewCredential};
+use klamm_metadata::controller::acls::{self, NewAcl};
+use klamm_metadata::controller::credentials;
 use klamm_metadata::granted::ITERATIONS;
-use klamm_security::acl::AclParts;
+use klamm_security::acl::{AclFilter, AclParts, PatternType, Patterns};
 use klamm_security::grants::Grant;
 use klamm_security::principal::NODE_USER;
 use klamm_security::sasl::scram::Hash;
-use klamm_server::node::security::grants::requests;
 
 const AUTHORIZER: (&str, &str) =
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
@@ -38,7 +39,35 @@ async fn set_password(broker: &Broker, user: &str, password: &str) -> Result<(),
     let salted_password = Hash::Sha256.salt(password, &[1; 16], ITERATIONS).into();
     let new = NewCredential { iterations: 4096, salt: vec![1; 16].into(), salted_password };
     let change = CredentialChange { user: user.to_owned(), mechanism: Hash::Sha256.code(), new: Some(new) };
-    requests::alter_credentials(&broker.handles, vec![change], 0).await
+    let known = BTreeMap::<String, String>::new();
+    broker
+        .handles
+        .metadata
+        .ask(move |context| credentials::alter(context, &[change], &known))
+        .await?
+        .remove(0)
+        .1
+}
+
+/// Adds ACLs as `kafka-acls` does.
+async fn create_acls(broker: &Broker, rule: &str) {
+    let new: Vec<NewAcl> = acls(rule).into_iter().map(NewAcl::from).collect();
+    let results = broker.handles.metadata.ask(move |context| acls::create(context, &new)).await.unwrap();
+    assert!(results.iter().all(Result::is_ok));
+}
+
+/// Removes the ACL of a resource as `kafka-acls` does.
+async fn delete_acl(broker: &Broker, resource: &str) {
+    let filter = AclFilter {
+        resource_type: None,
+        patterns: Patterns::Named(resource.to_owned(), Some(PatternType::Literal)),
+        principal: None,
+        host: None,
+        operation: None,
+        permission: None,
+    };
+    let deleted = broker.handles.metadata.ask(move |context| acls::delete(context, vec![Some(filter)])).await;
+    assert_eq!(deleted.unwrap().remove(0).unwrap().len(), 1);
 }
 
 /// Stops the broker, and returns its users and the resources of its ACLs.
@@ -58,13 +87,29 @@ async fn removes_what_the_options_stored_and_nothing_else() {
         start(path, &["kept", "dropped", "reset"], "a: read kept, read dropped, read again", &[]).await;
     set_password(&broker, "reset", "other").await.unwrap();
     set_password(&broker, "tool", "secret").await.unwrap();
-    requests::delete_acls(&broker.handles, &[acls("a: read again").remove(0).into()], 0).await.unwrap();
-    requests::create_acls(&broker.handles, &acls("a: read again, read tool"), 0).await.unwrap();
+    delete_acl(&broker, "again").await;
+    create_acls(&broker, "a: read again, read tool").await;
     broker.shutdown().await;
     // Naming an administrator's ACL for a while does not make it one of the options.
     start(path, &["kept"], "a: read kept, read tool", &[]).await.shutdown().await;
     let (users, resources) = stored(start(path, &["kept"], "a: read kept", &[]).await).await;
     assert_eq!((users.as_str(), resources.as_str()), ("kept tool", "again kept tool"));
+}
+
+#[tokio::test]
+async fn a_revoked_acl_stays_revoked_while_a_new_rule_applies() {
+    let directory = tempfile::tempdir().unwrap();
+    let broker = start(directory.path(), &[], "a: read kept, read revoked", &[]).await;
+    delete_acl(&broker, "revoked").await;
+    broker.shutdown().await;
+
+    for (rule, resources) in [
+        ("a: read kept, read revoked", "kept"),
+        ("a: read kept", "kept"),
+        ("a: read kept, read revoked, read new", "kept new"),
+    ] {
+        assert_eq!(stored(start(directory.path(), &[], rule, &[]).await).await.1, resources, "{rule}");
+    }
 }
 
 #[tokio::test]
@@ -82,7 +127,7 @@ async fn removes_nothing_that_was_stored_without_a_claim() {
     let directory = tempfile::tempdir().unwrap();
     let broker = start(directory.path(), &["a"], "a: read x", &[]).await;
     set_password(&broker, "b", "secret").await.unwrap();
-    requests::create_acls(&broker.handles, &acls("a: read y"), 0).await.unwrap();
+    create_acls(&broker, "a: read y").await;
     broker.shutdown().await;
     let (users, resources) = stored(start(directory.path(), &["a"], "a: read x", &[]).await).await;
     assert_eq!((users.as_str(), resources.as_str()), ("a b", "x y"));

@@ -1,6 +1,12 @@
 //! Changes of ACLs (`AclControlManager`).
 
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
 use super::{Context, Decision, RECORDS_PER_REQUEST_MAX, Results};
+use crate::granted;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::random_kafka_id;
 use klamm_records::metadata_record::{AccessControlEntryRecord, Record, RemoveAccessControlEntryRecord};
@@ -10,7 +16,7 @@ use klamm_security::acl::{
 use klamm_security::principal::Principal;
 
 /// ACL as it stands in a request.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewAcl {
     /// Numbers of resource type, pattern type, operation and permission.
     pub resource_type: i8,
@@ -69,7 +75,7 @@ fn check_host(host: &str, metadata_version: i16) -> Result<(), ApiError> {
 }
 
 /// Checks an ACL (`AclControlManager.validateNewAcl`).
-fn check(new: &NewAcl, metadata_version: i16) -> Result<Acl, ApiError> {
+pub(crate) fn check(new: &NewAcl, metadata_version: i16) -> Result<Acl, ApiError> {
     let Some(resource_type) = ResourceType::from_code(new.resource_type) else {
         return invalid("Invalid resourceType UNKNOWN");
     };
@@ -124,27 +130,33 @@ pub fn create(context: &mut Context<'_>, acls: &[NewAcl]) -> Decision<Results<()
     if created.len() > RECORDS_PER_REQUEST_MAX {
         return Decision::reply(reply.into_iter().map(|_| Err(too_many())).collect());
     }
-    let records = created.into_iter().map(|acl| {
-        AccessControlEntryRecord {
-            id: random_kafka_id(&mut context.random),
-            resource_type: acl.resource_type.code(),
-            resource_name: acl.resource,
-            pattern_type: acl.pattern_type.code(),
-            principal: acl.principal,
-            host: acl.host,
-            operation: acl.operation.code(),
-            permission_type: acl.permission.code(),
-            ..AccessControlEntryRecord::default()
-        }
-        .into()
-    });
+    let records = created.into_iter().map(|acl| record(random_kafka_id(&mut context.random), acl));
     Decision { records: records.collect(), reply }
+}
+
+pub(crate) fn record(id: Uuid, acl: Acl) -> Record {
+    AccessControlEntryRecord {
+        id,
+        resource_type: acl.resource_type.code(),
+        resource_name: acl.resource,
+        pattern_type: acl.pattern_type.code(),
+        principal: acl.principal,
+        host: acl.host,
+        operation: acl.operation.code(),
+        permission_type: acl.permission.code(),
+        ..AccessControlEntryRecord::default()
+    }
+    .into()
+}
+
+pub(crate) fn removal(id: Uuid) -> Record {
+    RemoveAccessControlEntryRecord { id, ..Default::default() }.into()
 }
 
 /// Removes the ACLs that the filters select, and returns them for each filter. An ACL that several filters select is
 /// removed once, as Kafka cannot replay a second removal.
 pub fn delete(context: &Context<'_>, filters: Vec<Option<AclFilter>>) -> Decision<Results<Vec<Acl>>> {
-    let mut removed = std::collections::BTreeSet::new();
+    let mut removed = BTreeMap::new();
     let reply: Results<Vec<Acl>> = filters
         .into_iter()
         .map(|filter| {
@@ -152,7 +164,7 @@ pub fn delete(context: &Context<'_>, filters: Vec<Option<AclFilter>>) -> Decisio
             let selected = context.image.security.acls_with_ids().filter(|(_, acl)| filter.selects(acl));
             Ok(selected
                 .map(|(id, acl)| {
-                    removed.insert(id);
+                    removed.insert(id, acl.as_ref());
                     Acl::clone(acl)
                 })
                 .collect())
@@ -161,8 +173,10 @@ pub fn delete(context: &Context<'_>, filters: Vec<Option<AclFilter>>) -> Decisio
     if removed.len() > RECORDS_PER_REQUEST_MAX {
         return Decision::reply(reply.into_iter().map(|_| Err(too_many())).collect());
     }
-    let record = |id| -> Record { RemoveAccessControlEntryRecord { id, ..Default::default() }.into() };
-    Decision { records: removed.into_iter().map(record).collect(), reply }
+
+    let mut records: Vec<Record> = removed.keys().map(|id| removal(*id)).collect();
+    records.extend(granted::acl::revocations(context.image, removed.into_values()));
+    Decision { records, reply }
 }
 
 #[cfg(test)]

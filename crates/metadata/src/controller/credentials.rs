@@ -6,10 +6,10 @@ use std::num::NonZeroU32;
 
 use super::topics::config_record;
 use super::{Context, Decision};
-use crate::ConfigResource;
 use crate::command::{CredentialChange, NewCredential};
 use crate::granted::claims::Claims;
 use crate::granted::{History, Password, api};
+use crate::{ConfigResource, Image};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_records::metadata_record::{Record, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
 use klamm_security::principal::NODE_USER;
@@ -42,7 +42,7 @@ pub fn alter(
     changes: &[CredentialChange],
     passwords: &BTreeMap<String, impl Password>,
 ) -> Decision<Vec<(String, Result<(), ApiError>)>> {
-    let claims = Claims::of(context.image, context.settings.node_id);
+    let claims = Claims::of(context.image);
     let mut decided: Vec<(&str, Result<Vec<Record>, ApiError>)> = Vec::new();
     for change in changes {
         match decided.iter_mut().find(|(user, _)| *user == change.user) {
@@ -70,12 +70,7 @@ fn alter_one(
     known: Option<&impl Password>,
 ) -> Result<Vec<Record>, ApiError> {
     let CredentialChange { user, mechanism, new } = change;
-    if context.image.metadata_version().unwrap_or(0) < SINCE {
-        return refuse(ErrorCode::UnsupportedVersion, "The current metadata.version does not support SCRAM");
-    }
-    if user.is_empty() {
-        return refuse(ErrorCode::UnacceptableCredential, "Username must not be empty");
-    }
+    check_user(context.image, user)?;
     let Some(hash) = Hash::from_code(*mechanism) else {
         return refuse(ErrorCode::UnsupportedSaslMechanism, "Unknown SCRAM mechanism");
     };
@@ -99,18 +94,34 @@ fn alter_one(
     Ok(own.into_iter().chain(other).chain(effects.ended.map(entry)).collect())
 }
 
-fn removal(name: String, hash: Hash) -> Record {
-    RemoveUserScramCredentialRecord { name, mechanism: hash.code(), ..Default::default() }.into()
+/// Checks that the metadata can have credentials of this user.
+pub(crate) fn check_user(image: &Image, user: &str) -> Result<(), ApiError> {
+    if image.metadata_version().unwrap_or(0) < SINCE {
+        return refuse(ErrorCode::UnsupportedVersion, "The current metadata.version does not support SCRAM");
+    }
+    if user.is_empty() {
+        return refuse(ErrorCode::UnacceptableCredential, "Username must not be empty");
+    }
+    Ok(())
 }
 
-fn validated(name: &str, hash: Hash, new: &NewCredential) -> Result<Credential, ApiError> {
-    let NewCredential { iterations, salt, salted_password } = new;
-    if name == NODE_USER {
+pub(crate) fn check_not_reserved(user: &str) -> Result<(), ApiError> {
+    if user == NODE_USER {
         return refuse(
             ErrorCode::UnacceptableCredential,
             "This user name is reserved for the nodes of the cluster",
         );
     }
+    Ok(())
+}
+
+pub(crate) fn removal(name: String, hash: Hash) -> Record {
+    RemoveUserScramCredentialRecord { name, mechanism: hash.code(), ..Default::default() }.into()
+}
+
+fn validated(name: &str, hash: Hash, new: &NewCredential) -> Result<Credential, ApiError> {
+    let NewCredential { iterations, salt, salted_password } = new;
+    check_not_reserved(name)?;
     let iterations = u32::try_from(*iterations).ok().and_then(NonZeroU32::new).unwrap_or(NonZeroU32::MIN);
     if iterations.get() < ITERATIONS_MIN {
         return refuse(ErrorCode::UnacceptableCredential, "Too few iterations");

@@ -92,7 +92,7 @@ pub struct Context<'a> {
 
 impl Context<'_> {
     /// Offset of the record that follows `records` others of this decision.
-    fn offset_after(&self, records: usize) -> Offset {
+    pub(crate) fn offset_after(&self, records: usize) -> Offset {
         self.next_offset + i64::try_from(records).unwrap_or(i64::MAX)
     }
 }

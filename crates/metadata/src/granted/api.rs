@@ -5,8 +5,10 @@
 //! password, and the controller knows only the one in its own options.
 
 use super::claims::PENDING;
-use super::history::{Entry, History, Password, Verifier, has_grants};
-use super::is_member;
+use super::has_grants;
+use super::history::{Entry, History, Verifier};
+use super::nodes::is_member;
+use super::password::Password;
 use crate::Image;
 use crate::command::CredentialChange;
 use klamm_security::sasl::scram::{Credential, Hash};
@@ -31,7 +33,7 @@ pub(crate) fn effects(
     let new = new.map(|new| Verifier::of(hash, new));
     let salt = new.as_ref().map(|new| &new.salt);
     let is_named = history.named_by().any(|node| is_member(image, node));
-    // A starting node writes both credentials. One of an earlier release does not announce its salt.
+    // A node that sends separate requests writes both credentials. One of commit cd406845 does not announce its salt.
     let is_written_by_options = salt.is_some_and(|salt| {
         history.is_granted(salt)
             || history.open_claims().any(|(node, value)| value == PENDING && is_member(image, node))

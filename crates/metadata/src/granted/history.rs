@@ -1,25 +1,28 @@
 //! Recorded facts about one user. The keys begin with `klamm.granted.user.<name in base64>.`:
 //!
-//! | rest of the key | value | written by |
-//! |---|---|---|
-//! | `given.<node>` | the [`Verifier`] of the node's options | that node, before it changes a credential |
-//! | `edited.<node>` | the fingerprint of `ended` when the node's options last changed, or `none` if its disk did too | that node, with `given` |
-//! | `applied.<node>` | the same as `given` | that node, afterwards |
-//! | `upgraded.<node>` | the same, at its first start after a release that recorded no ended credentials | that node, once |
-//! | `directory.<node>` | the id of its data directory | that node, afterwards |
-//! | `removed` | `true` if a start has removed the user, and none has named it since | that node, afterwards |
-//! | `ended` | [`History::reversible`], and the verifiers of the latest credentials that were replaced or deleted | the controller, or under one of an earlier release the node that ended them |
+//! | rest of the key | value |
+//! |---|---|
+//! | `given.<node>` | the [`Verifier`] of the node's options |
+//! | `applied.<node>` | the same. It lags while the node sends its changes as separate requests |
+//! | `edited.<node>` | the fingerprint of `ended` when the node's options last changed, or `none` if its disk did too |
+//! | `upgraded.<node>` | the verifier at its first start after a release that recorded no ended credentials |
+//! | `directory.<node>` | the id of its data directory |
+//! | `removed` | `true` if a start has removed the user, and none has named it since |
+//! | `ended` | [`History::reversible`], and the verifiers of the latest credentials that were replaced or deleted |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use uuid::Uuid;
 
-use super::HASHES;
 use super::claims::{Claims, Item, fingerprint};
-use crate::image::{ConfigResource, Image};
+use super::password::Password;
+use super::{HASHES, values_under};
+use crate::image::Image;
 use klamm_base::types::NodeId;
 use klamm_config::dynamic::GRANTED;
 use klamm_security::sasl::scram::{Credential, Hash};
@@ -30,18 +33,6 @@ const SALT_BYTES_MAX: usize = 256;
 
 /// Internal key with its new value.
 pub(super) type Entry = (String, String);
-
-/// Password of the options.
-pub trait Password {
-    /// `SaltedPassword` of RFC 5802. A start asks for the same few repeatedly.
-    fn salted(&self, hash: Hash, salt: &[u8], iterations: NonZeroU32) -> Vec<u8>;
-}
-
-impl Password for String {
-    fn salted(&self, hash: Hash, salt: &[u8], iterations: NonZeroU32) -> Vec<u8> {
-        hash.salt(self, salt, iterations)
-    }
-}
 
 /// Recognizes a password. It has the digest of a SCRAM credential's stored key, so a guess costs as much as for that.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,6 +72,18 @@ impl Verifier {
     }
 }
 
+impl Serialize for Verifier {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.encode())
+    }
+}
+
+impl<'de> Deserialize<'de> for Verifier {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::decode(&String::deserialize(deserializer)?).ok_or_else(|| D::Error::custom("invalid verifier"))
+    }
+}
+
 /// All that the metadata says about one user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
@@ -105,20 +108,8 @@ fn prefix(user: &str) -> String {
     format!("{GRANTED}user.{}.", BASE64.encode(user))
 }
 
-/// Values of the keys with a prefix, by the rest of the key.
-fn values_under(image: &Image, prefix: String) -> impl Iterator<Item = (&str, &str)> {
-    let values = image.config(&ConfigResource::cluster()).map(|values| values.range(prefix.clone()..));
-    let values = values.into_iter().flatten();
-    values.map_while(move |(key, value)| Some((key.strip_prefix(&prefix)?, value.as_str())))
-}
-
-/// True if the options of any node have granted something.
-pub(super) fn has_grants(image: &Image) -> bool {
-    values_under(image, GRANTED.to_owned()).next().is_some()
-}
-
 /// Users who have credentials or a history.
-pub fn users(image: &Image) -> BTreeSet<String> {
+pub(super) fn users(image: &Image) -> BTreeSet<String> {
     let recorded = values_under(image, format!("{GRANTED}user."))
         .filter_map(|(key, _)| String::from_utf8(BASE64.decode(key.split_once('.')?.0).ok()?).ok());
     recorded.chain(image.security.credentials().map(|(_, user, _)| user.to_owned())).collect()
@@ -152,6 +143,12 @@ impl History {
             }
         }
         history
+    }
+
+    /// Verifiers of all passwords that the user or the options of a node have had.
+    pub(super) fn verifiers(&self) -> impl Iterator<Item = &Verifier> {
+        let of_nodes = self.given.values().chain(self.applied.values()).chain(self.upgraded.values());
+        self.credentials.values().chain(&self.ended).chain(of_nodes).filter(|one| one.digest.is_some())
     }
 
     pub(super) fn given_entry(&self, node: NodeId, options: &Verifier) -> Entry {

@@ -12,6 +12,7 @@ mod client_address;
 mod connection;
 mod context;
 mod creation;
+mod declaration;
 mod delegation_tokens;
 pub(crate) mod dispatch;
 mod faults;
@@ -287,7 +288,8 @@ apis! {
     43 ElectLeaders 0..=2, serial elect_leaders(ElectLeadersRequest) on both => controller, [Alter Cluster];
     44 IncrementalAlterConfigs 0..=1, serial incremental_alter_configs(IncrementalAlterConfigsRequest) on both => controller,
         [AlterConfigs Topic | AlterConfigs Group | AlterConfigs Cluster for resources,
-         ClusterAction Cluster if "log levels of a controller", Alter Cluster if "internal keys of `--user` and `--allow`"];
+         ClusterAction Cluster if "log levels of a controller, or a node's `--user` and `--allow`",
+         Alter Cluster if "internal keys, or a node's `--user` and `--allow`"];
     45 AlterPartitionReassignments 0..=1, serial alter_partition_reassignments(AlterPartitionReassignmentsRequest) on both => controller,
         [Alter Cluster];
     46 ListPartitionReassignments 0..=0, serial list_partition_reassignments(ListPartitionReassignmentsRequest) on both => controller,

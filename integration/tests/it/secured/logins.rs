@@ -65,7 +65,7 @@ fn counter(broker: &Klamm, name: &str, listener: &str) -> u64 {
 }
 
 /// Error code of a login by PLAIN.
-pub(super) fn log_in(connection: &mut Connection, user: &str, password: &str) -> std::io::Result<i16> {
+pub(crate) fn log_in(connection: &mut Connection, user: &str, password: &str) -> std::io::Result<i16> {
     connection
         .call(1, &SaslHandshakeRequest::default().with_mechanism(StrBytes::from_static_str("PLAIN")))?;
     let token = format!("\0{user}\0{password}").into_bytes();

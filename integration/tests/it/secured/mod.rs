@@ -4,11 +4,12 @@
 mod audit;
 mod deployments;
 mod lab;
-mod logins;
+pub(crate) mod logins;
 mod oauth;
 mod options;
 mod passwords;
 mod rotation;
+mod rules;
 mod trust;
 
 use std::fs;
@@ -83,7 +84,7 @@ fn clients_log_in_over_tls() {
 }
 
 /// Runs a built-in tool with these properties of the client, and returns its exit code and all output.
-fn tool(line: &str, bootstrap: &str, properties: &str, input: &str) -> (Option<i32>, String) {
+pub(crate) fn tool(line: &str, bootstrap: &str, properties: &str, input: &str) -> (Option<i32>, String) {
     let mut file = tempfile::NamedTempFile::new().expect("a file for the properties");
     file.write_all(properties.as_bytes()).expect("written properties");
     let mut child = Command::new(binary())

@@ -35,20 +35,6 @@ fn alice(home: &Path) -> String {
 }
 
 #[test]
-fn a_start_whose_rules_the_controller_refuses_stores_no_user() {
-    let home = scratch();
-    let first = spawn(home.path(), "1", &SECURED[..3]).expect("the first node");
-    let own = [&SECURED[..3], &["--join", first.bootstrap(), "--override", "process.roles=broker"]].concat();
-    spawn(home.path(), "2", &own).expect("the second node").terminate();
-    let more = ["--user", "eve:secret", "--allow", "eve: read t"];
-    let log = spawn(home.path(), "2", &[&own[..], &more].concat()).expect_err("a refusal");
-    assert!(log.contains("enforces no ACLs"), "{log}");
-    let (_, users) =
-        tool("configs --describe --entity-type users", first.bootstrap(), &alice(home.path()), "");
-    assert!(users.contains("alice") && !users.contains("eve"), "{users}");
-}
-
-#[test]
 fn a_node_joins_with_the_secrets_of_the_cluster_and_stores_its_users_there() {
     let (home, other) = (scratch(), scratch());
     let first = spawn(home.path(), "1", &SECURED).expect("the first node");

@@ -64,10 +64,9 @@ async fn alter(
     changes: Vec<CredentialChange>,
 ) -> Result<Vec<(String, Result<Option<&'static str>, ApiError>)>, ApiError> {
     let passwords = context.broker.logins.granted.get().cloned().unwrap_or_default();
-    let node_id = context.broker.node_id;
     let decided = context.broker.metadata.ask(move |context| {
         let Decision { records, reply } = credentials::alter(context, &changes, &passwords);
-        let claims = Claims::of(context.image, node_id);
+        let claims = Claims::of(context.image);
         let missed = changes.iter().filter(|change| {
             misses_password(context.image, &History::of(context.image, &claims, &change.user), change)
                 && reply.iter().any(|(user, result)| *user == change.user && result.is_ok())

@@ -4,6 +4,8 @@
 //! Each resource is changed independently, and completely or not at all. A broker without a name means all brokers.
 //! Log levels (KIP-412) are changed on the broker that receives the request, until it stops; all other changes go
 //! to the active controller. A broker first tries the keystores and truststores that a change of its keys names.
+//!
+//! A tagged field turns the request into a node's [declaration] of its users and ACLs.
 
 use std::collections::HashMap;
 
@@ -12,10 +14,10 @@ use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsRes
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 
 use crate::api::context::{Context, Disconnect};
-use crate::api::forward;
 use crate::api::outcome::{code_and_message, in_order};
 use crate::api::schemas::topic::{CLEANUP_POLICY, check_policy};
 use crate::api::tls_configs::{self, is_of_one_broker};
+use crate::api::{declaration, forward};
 use crate::node::BrokerHandles;
 use crate::node::cluster::forwarding;
 use klamm_base::error::{ApiError, ErrorCode};
@@ -24,6 +26,7 @@ use klamm_config::dynamic::{self, ConfigOp, is_dynamic_tls, is_state, read_ops};
 use klamm_metadata::command::ConfigChange;
 use klamm_metadata::{ConfigResource, Metadata, ResourceType};
 use klamm_protocol::messages::{Body as _, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
+use klamm_protocol::tags::DECLARATION;
 use klamm_security::acl::Operation;
 
 pub(in crate::api) const KEY: i16 = 44;
@@ -38,6 +41,10 @@ pub(in crate::api) async fn handle(
     mut request: IncrementalAlterConfigsRequest,
     version: i16,
 ) -> Result<IncrementalAlterConfigsResponse, Disconnect> {
+    if let Some(field) = request.unknown_tagged_fields.get(&DECLARATION.into()) {
+        return Ok(Box::pin(declaration::serve(context, &request, field)).await);
+    }
+
     let broker = &context.broker;
     let mut refused = Vec::new();
     request.resources.retain(|resource| {

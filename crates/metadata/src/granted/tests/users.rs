@@ -1,20 +1,9 @@
-//! Orders of starts and API requests, on the real controller core.
-//!
-//! A start reads only the metadata and the id of its directory, so a restore is an earlier image with later options.
-#![expect(clippy::unwrap_used, reason = "tests")]
+//! One user, whose password the options of each node and the API change.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::claims::{Claims, Item};
 use super::*;
-use crate::ConfigResource;
-use crate::command::{CredentialChange, NewCredential};
-use crate::controller::credentials;
-use crate::controller::testing::Model;
-use crate::controller::topics::config_record;
-use klamm_base::error::ErrorCode;
-use klamm_config::dynamic::ConfigOp;
-use klamm_records::metadata_record::Record;
+use crate::granted::claims::{self, Claims, Item, NAMED, fingerprint};
 use klamm_security::sasl::scram::Credential;
 use klamm_security::sasl::scram::Hash::{Sha256, Sha512};
 
@@ -22,40 +11,24 @@ const USER: &str = "bob";
 /// The password of each mechanism.
 type Logins = [Option<char>; 2];
 
-/// Passwords are letters, with a hash that is cheap enough to enumerate.
-impl Password for char {
-    fn salted(&self, _: Hash, salt: &[u8], _: NonZeroU32) -> Vec<u8> {
-        [self.to_string().as_bytes(), salt].concat()
-    }
-}
-
-/// Request to the controller.
-#[derive(Clone)]
-enum Step {
-    Record((String, String)),
-    Given(Vec<(String, String)>),
-    Alter(CredentialChange),
-}
-
-/// Start that is under way, with its remaining steps in reverse order. It has an outcome once it has decided.
-struct Running(Option<Start<char>>, Vec<Step>, Option<Outcome>);
-
 struct World {
     controller: Model,
+    delivery: Delivery,
     /// Passwords in the controller's options.
     known: BTreeMap<String, char>,
     salts: u128,
     /// Nil for the disks with which the nodes are registered.
-    directory: uuid::Uuid,
+    directory: Uuid,
 }
 
 impl World {
     fn new() -> Self {
         Self {
             controller: Model::with_brokers(&[1, 2, 3]),
+            delivery: Delivery::Declaration,
             known: BTreeMap::new(),
             salts: 0,
-            directory: uuid::Uuid::nil(),
+            directory: Uuid::nil(),
         }
     }
 
@@ -69,18 +42,15 @@ impl World {
     fn grant_as_released(&mut self, nodes: &[NodeId], password: char) {
         for hash in HASHES {
             self.api_as_released(hash, Some(password));
+            let salt = fingerprint(&self.history().credentials[&hash].salt);
             for node in nodes {
-                let mut claims = Claims::of(&self.controller.image, *node);
-                claims.claim(
-                    Item::credential(USER, hash.code()),
-                    Some(&self.history().credentials[&hash].salt),
-                );
-                for (key, change) in claims.take_changes() {
-                    let ConfigOp::Set(value) = change else { panic!("a claim was deleted") };
-                    self.send(Step::Record((key, value)));
-                }
+                self.set_key(claims::key(*node, &Item::credential(USER, hash.code())), &salt);
             }
         }
+    }
+
+    fn set_key(&mut self, key: String, value: &str) {
+        store_keys(&mut self.controller, [(key, Some(value.to_owned()))]);
     }
 
     /// A request to a controller that changes nothing but the one credential.
@@ -91,94 +61,45 @@ impl World {
         self.controller.replay(records.into_iter().take(1).collect());
     }
 
-    fn salt(&mut self) -> [u8; 16] {
-        self.salts += 1;
-        self.salts.to_be_bytes()
-    }
-
     fn history(&self) -> History {
-        History::of(&self.controller.image, &Claims::of(&self.controller.image, 1), USER)
+        History::of(&self.controller.image, &Claims::of(&self.controller.image), USER)
     }
 
     fn change(&mut self, hash: Hash, password: Option<char>) -> CredentialChange {
-        let salt = self.salt();
-        let new = password.map(|password| NewCredential {
-            iterations: 4_096,
-            salt: salt.to_vec().into(),
-            salted_password: password.salted(hash, &salt, ITERATIONS).into(),
-        });
+        self.salts += 1;
+        let new = password.map(|password| new_credential(hash, password, &self.salts.to_be_bytes()));
         CredentialChange { user: USER.to_owned(), mechanism: hash.code(), new }
     }
 
     fn api(&mut self, hash: Hash, password: Option<char>) -> Option<ErrorCode> {
         let change = self.change(hash, password);
-        self.send(Step::Alter(change))
+        alter(&mut self.controller, change, &self.known)
     }
 
-    fn send(&mut self, step: Step) -> Option<ErrorCode> {
-        self.controller.log.clear();
-        match step {
-            Step::Record((key, value)) => {
-                self.controller.replay(vec![Record::from(config_record(
-                    &ConfigResource::cluster(),
-                    key,
-                    Some(value),
-                ))]);
-                None
-            }
-            Step::Given(entries) => entries.into_iter().find_map(|entry| self.send(Step::Record(entry))),
-            Step::Alter(change) => {
-                let (_, result) = self
-                    .controller
-                    .run(|context| credentials::alter(context, &[change], &self.known))
-                    .remove(0);
-                result.err().map(|error| error.code)
+    /// Options that also have another user.
+    fn options(&self, node: NodeId, password: Option<char>) -> Options {
+        let mut users = vec![("admin".to_owned(), 'c')];
+        users.extend(password.map(|password| (USER.to_owned(), password)));
+        Options { node, disk: self.directory, users, acls: Vec::new() }
+    }
+
+    fn start_with(&mut self, options: &Options) -> UserOutcome {
+        for notice in options.start(&mut self.controller, self.delivery) {
+            if let Notice::User(user, outcome) = notice
+                && user == USER
+            {
+                return outcome;
             }
         }
+        UserOutcome::Unchanged
     }
 
-    fn begin(&mut self, node: NodeId, password: Option<char>, has_users: bool) -> Running {
-        let salt = self.salt();
-        let registered = 1_000_000 + u128::try_from(node).unwrap();
-        let directory = uuid::Uuid::from_u128(registered ^ self.directory.as_u128());
-        let start =
-            Start::new(&self.controller.image, self.history(), (node, directory, has_users), password, salt);
-        let steps = start.iter().map(Start::given).map(Step::Given).collect();
-        Running(start, steps, None)
+    fn start(&mut self, node: NodeId, password: Option<char>) -> UserOutcome {
+        self.start_with(&self.options(node, password))
     }
 
-    /// Sends one request or decides. Returns false if the start has ended.
-    fn advance(&mut self, Running(start, steps, outcome): &mut Running) -> bool {
-        if let Some(step) = steps.pop() {
-            assert!(matches!(self.send(step), None | Some(ErrorCode::ResourceNotFound)));
-            return true;
-        }
-        let Some(start) = start.take() else { return false };
-        let (changes, result) = start.changes(&self.controller.image, &self.history());
-        steps.extend(
-            changes
-                .into_iter()
-                .map(Step::Alter)
-                .chain(start.applied(result).into_iter().map(Step::Record))
-                .rev(),
-        );
-        *outcome = Some(result);
-        true
-    }
-
-    fn finish(&mut self, mut start: Running) -> Outcome {
-        while self.advance(&mut start) {}
-        start.2.unwrap_or(Outcome::Unchanged)
-    }
-
-    fn start(&mut self, node: NodeId, password: Option<char>) -> Outcome {
-        let start = self.begin(node, password, true);
-        self.finish(start)
-    }
-
-    fn start_without_users(&mut self, node: NodeId) -> Outcome {
-        let start = self.begin(node, None, false);
-        self.finish(start)
+    fn start_without_users(&mut self, node: NodeId) -> UserOutcome {
+        self.start_with(&Options { users: Vec::new(), ..self.options(node, None) })
     }
 
     fn after(starts: &[(NodeId, Option<char>)]) -> Self {
@@ -246,7 +167,7 @@ impl Operator {
                 }
                 self.is_removed &= password.is_none();
                 let is_outdated = password.is_some() && !self.logins.contains(&password);
-                assert_eq!(world.start(node, password) == Outcome::Outdated, is_outdated);
+                assert_eq!(world.start(node, password) == UserOutcome::Outdated, is_outdated);
             }
             Event::Api(hash, password) => {
                 let index = usize::from(hash == Sha512);
@@ -265,7 +186,8 @@ impl Operator {
 /// Tries all orders of events, until they reach no new state of the rules.
 #[test]
 fn the_latest_deliberate_change_wins_in_every_order() {
-    for mut world in [World::new(), World::released()] {
+    let mixed = World { delivery: Delivery::Requests(usize::MAX), ..World::released() };
+    for mut world in [World::new(), World::released(), mixed] {
         let mut operator = Operator::default();
         for node in [1, 2] {
             operator.perform(&mut world, Event::Start(node, Some('a')));
@@ -308,9 +230,9 @@ fn an_upgrade_keeps_what_the_api_changed_before_it() {
         }
         let logins = pair.map(|change| change.unwrap_or(Some('a')));
         let (outcome, logins) = match (logins.contains(&Some('a')), logins.contains(&Some('x'))) {
-            (true, true) => (Outcome::Mixed, logins),
-            (true, false) => (Outcome::Unchanged, [Some('a'); 2]),
-            (false, _) => (Outcome::Outdated, logins),
+            (true, true) => (UserOutcome::Mixed, logins),
+            (true, false) => (UserOutcome::Unchanged, [Some('a'); 2]),
+            (false, _) => (UserOutcome::Outdated, logins),
         };
         for node in [1, 3, 2, 1] {
             assert_eq!((world.start(node, Some('a')), world.logins()), (outcome, logins), "{pair:?}");
@@ -332,10 +254,8 @@ fn an_upgrade_keeps_what_the_api_changed_before_it() {
 fn an_upgrade_keeps_the_change_of_a_user_whom_options_only_named() {
     let mut world = World::new();
     world.api_as_released(Sha512, Some('x'));
-    let mut claims = Claims::of(&world.controller.image, 1);
-    claims.name(Item::credential(USER, Sha512.code()));
-    world.send(Step::Record((claims.take_changes().remove(0).0, "named".to_owned())));
-    assert_eq!((world.start(1, Some('a')), world.logins()), (Outcome::Outdated, [None, Some('x')]));
+    world.set_key(claims::key(1, &Item::credential(USER, Sha512.code())), NAMED);
+    assert_eq!((world.start(1, Some('a')), world.logins()), (UserOutcome::Outdated, [None, Some('x')]));
 }
 
 #[test]
@@ -358,21 +278,16 @@ const EDITS: [(Starts, Option<char>); 5] = [
     (&[(1, Some('a')), (2, Some('a')), (1, Some('b')), (2, Some('b'))], Some('a')),
     (&[(1, Some('a')), (2, Some('a')), (1, None), (2, None)], Some('a')),
 ];
-/// Number of steps of the longest start.
-const STEPS: usize = 6;
 
 #[test]
-fn a_start_that_crashes_at_any_step_is_completed_or_undone_by_the_next() {
+fn separate_requests_that_crash_at_any_step_are_completed_or_undone_by_the_next_start() {
     for ((starts, password), steps) in
-        EDITS.into_iter().flat_map(|edit| (0..=STEPS).map(move |at| (edit, at)))
+        EDITS.into_iter().flat_map(|edit| (0..=REQUESTS_MAX).map(move |at| (edit, at)))
     {
         let starts: Vec<_> = starts.iter().copied().filter(|(node, _)| *node == 1).collect();
         for next in [password, Some('a'), Some('c'), None] {
             let mut world = World::after(&starts);
-            let mut start = world.begin(1, password, true);
-            for _ in 0..steps {
-                world.advance(&mut start);
-            }
+            world.options(1, password).start(&mut world.controller, Delivery::Requests(steps));
             world.start(1, next);
             assert_eq!(world.logins(), [next; 2], "{starts:?}, {steps} steps of {password:?}");
         }
@@ -380,24 +295,36 @@ fn a_start_that_crashes_at_any_step_is_completed_or_undone_by_the_next() {
 }
 
 #[test]
-fn nodes_that_start_together_apply_their_edit_in_every_interleaving() {
+fn nodes_that_start_together_apply_their_edit_in_both_orders() {
     for (starts, password) in EDITS {
-        let mut world = World::after(starts);
-        let before = world.controller.image.clone();
-        for schedule in (0..1_usize << (2 * STEPS)).filter(|bits| bits.count_ones() as usize == STEPS) {
-            world.controller.image = before.clone();
-            let mut running = [1, 2].map(|node| world.begin(node, password, true));
-            for turn in 0..2 * STEPS {
-                world.advance(&mut running[(schedule >> turn) & 1]);
-                let is_ready = |Running(_, steps, outcome): &Running| {
-                    steps.is_empty() && outcome.is_some_and(|outcome| outcome != Outcome::Outdated)
-                };
-                if running.iter().any(is_ready) || turn + 1 == 2 * STEPS {
-                    assert_eq!(world.logins(), [password; 2], "{starts:?}, {schedule:b}, turn {turn}");
+        for order in [[1, 2], [2, 1]] {
+            let mut world = World::after(starts);
+            let declarations =
+                order.map(|node| world.options(node, password).declaration(&mut world.controller));
+            for declaration in declarations {
+                let declaration: Declaration =
+                    serde_json::from_slice(&serde_json::to_vec(&declaration).unwrap()).unwrap();
+                let receipt = world.controller.run(|context| declare(context, &declaration)).unwrap();
+                if receipt.notices.is_none() {
+                    world.start(declaration.node, password);
                 }
             }
+            assert_eq!(world.logins(), [password; 2], "{starts:?}, {order:?}");
         }
     }
+}
+
+#[test]
+fn a_declaration_that_cannot_be_compared_with_a_later_change_writes_nothing() {
+    let mut world = World::after(TWO);
+    let declaration = world.options(1, Some('x')).declaration(&mut world.controller);
+    world.api(Sha512, Some('x'));
+    world.api(Sha512, None);
+
+    let decision = world.controller.decide(|context| declare(context, &declaration));
+    assert_eq!(decision.records, []);
+    assert_eq!(decision.reply.unwrap().notices, None);
+    assert_eq!(world.start(1, Some('x')), UserOutcome::Outdated);
 }
 
 #[test]
@@ -408,7 +335,7 @@ fn a_start_without_any_user_changes_nothing_that_the_file_cannot_restore() {
             world.api(Sha512, password);
         }
         let logins = world.logins();
-        assert_eq!(world.start_without_users(1) == Outcome::Removed, change.is_none());
+        assert_eq!(world.start_without_users(1) == UserOutcome::Removed, change.is_none());
         world.start(1, Some('a'));
         assert_eq!(world.logins(), logins, "{change:?}");
     }
@@ -421,7 +348,7 @@ fn unchanged_options_do_not_apply_after_any_number_of_changes() {
         world.api(Sha512, Some('x'));
     }
     assert_eq!(world.history().ended.len(), 64);
-    assert_eq!([1, 3].map(|node| world.start(node, Some('a'))), [Outcome::Outdated; 2]);
+    assert_eq!([1, 3].map(|node| world.start(node, Some('a'))), [UserOutcome::Outdated; 2]);
 }
 
 #[test]
@@ -429,11 +356,11 @@ fn a_restored_cluster_removes_a_user_whom_only_former_members_named() {
     let mut current = World::new();
     current.start(1, Some('a'));
     for mut world in [current, World::released()] {
-        assert_eq!(world.start(3, None), Outcome::Unchanged);
+        assert_eq!(world.start(3, None), UserOutcome::Unchanged);
         world.controller.image.brokers.clear();
-        assert_eq!(world.start_without_users(3), Outcome::Unchanged);
-        assert_eq!(world.start(3, None), Outcome::Removed);
-        assert_eq!(world.start(1, Some('a')), Outcome::Outdated);
+        assert_eq!(world.start_without_users(3), UserOutcome::Unchanged);
+        assert_eq!(world.start(3, None), UserOutcome::Removed);
+        assert_eq!(world.start(1, Some('a')), UserOutcome::Outdated);
     }
 }
 
@@ -465,7 +392,7 @@ fn a_password_that_was_copied_from_the_api_does_not_undo_a_later_change() {
         world.start(1, Some('a'));
         world.api(Sha512, Some('x'));
         world.api(Sha512, later);
-        assert_eq!(world.start(1, Some('x')), Outcome::Outdated);
+        assert_eq!(world.start(1, Some('x')), UserOutcome::Outdated);
         assert_eq!(world.logins(), [None, later]);
     }
 }
@@ -479,7 +406,7 @@ fn a_password_that_was_copied_from_the_api_does_not_undo_a_later_edit() {
         world.api(hash, Some('x'));
         world.start(1, later);
         for node in [2, 3, 2] {
-            assert_eq!(world.start(node, Some('x')), Outcome::Outdated);
+            assert_eq!(world.start(node, Some('x')), UserOutcome::Outdated);
             assert_eq!(world.logins(), [later; 2]);
         }
     }
@@ -492,7 +419,7 @@ fn a_password_that_the_api_has_set_again_is_not_revoked() {
     world.api(Sha512, Some('a'));
     assert_eq!(
         [None, Some('a')].map(|password| world.start(1, password)),
-        [Outcome::Removed, Outcome::Added]
+        [UserOutcome::Removed, UserOutcome::Added]
     );
 }
 
@@ -500,7 +427,7 @@ fn a_password_that_the_api_has_set_again_is_not_revoked() {
 fn a_start_restores_the_other_mechanism_if_the_api_has_set_the_same_password() {
     let mut world = World::after(TWO);
     world.api(Sha512, Some('a'));
-    assert_eq!((world.start(1, Some('a')), world.logins()), (Outcome::Unchanged, [Some('a'); 2]));
+    assert_eq!((world.start(1, Some('a')), world.logins()), (UserOutcome::Unchanged, [Some('a'); 2]));
 }
 
 #[test]
@@ -523,11 +450,12 @@ fn the_password_of_the_controller_never_works_beside_another_and_loses_no_mechan
 fn an_edit_under_an_earlier_controller_is_rolled_back_only_by_all_nodes() {
     for edit in [Some('b'), None] {
         let mut world = World::released();
-        let start = world.begin(1, edit, true).0.unwrap();
-        world.start(1, edit);
-        assert_eq!(start.unrecorded(&world.history()), None);
-        world.send(Step::Record(("klamm.granted.user.Ym9i.ended".to_owned(), String::new())));
-        world.send(Step::Record(start.unrecorded(&world.history()).unwrap()));
+        let plan = world.options(1, edit).plan(&mut world.controller);
+        store_keys(&mut world.controller, plan.keys_before);
+        for hash in HASHES {
+            world.api_as_released(hash, edit);
+        }
+        store_keys(&mut world.controller, plan.keys_after);
         world.start(2, edit);
         for (node, login) in [(1, edit), (3, edit), (2, Some('a'))] {
             world.start(node, Some('a'));
@@ -541,20 +469,20 @@ fn an_edit_applies_with_the_upgrade_of_nodes_that_overwrote_each_others_credenti
     for order in [[1, 2], [2, 1]] {
         let mut world = World::released();
         world.grant_as_released(&[1], 'a');
-        assert!(order.map(|node| world.start(node, Some('b'))).contains(&Outcome::Replaced));
+        assert!(order.map(|node| world.start(node, Some('b'))).contains(&UserOutcome::Replaced));
         assert_eq!(world.logins(), [Some('b'); 2]);
     }
 }
 
 #[test]
 fn a_rebuilt_node_removes_a_user_only_if_no_other_member_names_it() {
-    for second in [uuid::Uuid::nil(), uuid::Uuid::max()] {
+    for second in [Uuid::nil(), Uuid::max()] {
         let mut world = World::after(TWO);
-        world.directory = uuid::Uuid::max();
-        assert_eq!([1, 1].map(|node| world.start(node, None)), [Outcome::Kept, Outcome::Unchanged]);
+        world.directory = Uuid::max();
+        assert_eq!([1, 1].map(|node| world.start(node, None)), [UserOutcome::Kept, UserOutcome::Unchanged]);
         assert_eq!(world.logins(), [Some('a'); 2]);
         world.directory = second;
-        assert_eq!((world.start(2, None), world.logins()), (Outcome::Removed, [None; 2]));
+        assert_eq!((world.start(2, None), world.logins()), (UserOutcome::Removed, [None; 2]));
     }
 }
 
@@ -564,7 +492,7 @@ fn a_line_that_is_dropped_and_put_back_does_not_undo_the_api() {
         let mut world = World::after(&[(1, Some('a'))]);
         world.api(Sha512, change);
         world.start(1, None);
-        assert_eq!((world.start(1, Some('a')), world.logins()), (Outcome::Outdated, [None; 2]));
+        assert_eq!((world.start(1, Some('a')), world.logins()), (UserOutcome::Outdated, [None; 2]));
     }
 }
 
@@ -572,16 +500,10 @@ fn a_line_that_is_dropped_and_put_back_does_not_undo_the_api() {
 fn a_file_that_first_names_a_user_of_the_api_does_not_undo_a_change() {
     for change in [None, Some('x')] {
         let mut world = World::new();
-        let image = &world.controller.image;
-        let admin = History::of(image, &Claims::of(image, 1), "admin");
-        let given = Start::new(image, admin, (1, world.directory, true), Some('c'), [0; 16])
-            .unwrap()
-            .given()
-            .remove(0);
-        world.send(Step::Record(given));
+        world.start(1, None);
         world.api(Sha512, Some('a'));
         world.api(Sha512, change);
-        assert_eq!((world.start(1, Some('a')), world.logins()), (Outcome::Outdated, [None, change]));
+        assert_eq!((world.start(1, Some('a')), world.logins()), (UserOutcome::Outdated, [None, change]));
     }
 }
 
@@ -590,9 +512,9 @@ fn a_rebuilt_node_with_a_stale_file_rolls_nothing_back() {
     for edit in [Some('b'), None] {
         let mut world = World::after(TWO);
         world.start(1, edit);
-        world.directory = uuid::Uuid::max();
+        world.directory = Uuid::max();
         for node in [1, 1, 2] {
-            assert_eq!((world.start(node, Some('a')), world.logins()), (Outcome::Outdated, [edit; 2]));
+            assert_eq!((world.start(node, Some('a')), world.logins()), (UserOutcome::Outdated, [edit; 2]));
         }
     }
 }
@@ -601,12 +523,12 @@ fn a_rebuilt_node_with_a_stale_file_rolls_nothing_back() {
 fn a_rebuilt_node_completes_the_rollback_of_the_others_once() {
     for edit in [Some('b'), None] {
         let mut world = World::after(&[TWO, &[(1, edit), (2, edit), (1, Some('a'))]].concat());
-        world.directory = uuid::Uuid::max();
+        world.directory = Uuid::max();
         world.start(2, Some('a'));
         assert_eq!(world.logins(), [Some('a'); 2]);
         world.start(2, Some('c'));
-        world.directory = uuid::Uuid::nil();
-        assert_eq!(world.start(2, Some('a')), Outcome::Outdated);
+        world.directory = Uuid::nil();
+        assert_eq!(world.start(2, Some('a')), UserOutcome::Outdated);
     }
 }
 
@@ -619,7 +541,7 @@ fn a_restored_node_without_peers_rolls_back_an_edit_but_no_change_of_the_api() {
                 world.api(Sha512, Some('x'));
             }
             world.controller.image.brokers.clear();
-            world.directory = uuid::Uuid::max();
+            world.directory = Uuid::max();
             world.start(1, Some('a'));
             assert_eq!(world.logins(), logins);
         }
@@ -633,16 +555,16 @@ fn a_node_that_is_rebuilt_with_its_upgrade_keeps_a_user_whom_another_names() {
         if is_other_upgraded {
             world.start(2, Some('a'));
         }
-        world.directory = uuid::Uuid::max();
-        assert_eq!([1, 2].map(|node| world.start(node, None)), [Outcome::Kept, Outcome::Removed]);
+        world.directory = Uuid::max();
+        assert_eq!([1, 2].map(|node| world.start(node, None)), [UserOutcome::Kept, UserOutcome::Removed]);
     }
 }
 
 #[test]
 fn new_disks_with_stale_files_do_not_vouch_for_each_other() {
     let mut world = World::after(&[TWO, &[(1, Some('b')), (2, Some('b'))]].concat());
-    world.directory = uuid::Uuid::max();
-    assert_eq!([1, 2].map(|node| world.start(node, Some('a'))), [Outcome::Outdated; 2]);
+    world.directory = Uuid::max();
+    assert_eq!([1, 2].map(|node| world.start(node, Some('a'))), [UserOutcome::Outdated; 2]);
 }
 
 #[test]
@@ -657,7 +579,12 @@ fn a_change_that_leaves_a_password_of_the_other_mechanism_is_noticed() {
 
 #[test]
 fn the_stored_keys_never_change() {
+    // The first half of the SHA-256 digest of "user 1 bob", from Python's hashlib.
+    assert_eq!(claims::key(3, &Item::credential(USER, 1)), "klamm.granted.3.yOr94kzUumNrVfbmqZMtnw");
+
     let mut world = World::new();
+    // The nodes take over the salt of this former member.
+    world.set_key("klamm.granted.user.Ym9i.given.9".to_owned(), "1,AAAAAAAAAAAAAAAAAAAAAQ,4096,");
     for (node, password) in [(1, Some('a')), (2, Some('a')), (1, None)] {
         world.start(node, password);
     }

@@ -1,0 +1,79 @@
+//! The controller command with which a node declares its users and ACLs. Between nodes, it and its reply are JSON.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::claims::Claims;
+use super::history::History;
+use super::password::HashedPassword;
+use super::plan::{Notice, Plan};
+use crate::Image;
+use crate::controller::acls::NewAcl;
+use crate::controller::{Context, Decision};
+use klamm_base::error::ApiError;
+use klamm_base::types::{NodeId, Offset};
+
+/// All users and ACLs in the options of a starting node.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Declaration {
+    pub node: NodeId,
+    /// Id of its data directory.
+    pub directory: u128,
+    pub users: BTreeMap<String, HashedPassword>,
+    pub acls: Vec<NewAcl>,
+    /// False if the ACLs that the options lack have to stay.
+    pub removes_acls: bool,
+    pub ledger: Ledger,
+}
+
+/// What the node created for its options under commit f31961a7, which recorded that in a file.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Ledger {
+    pub credentials: Vec<LedgerCredential>,
+    pub acl_ids: Vec<u128>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct LedgerCredential {
+    pub user: String,
+    pub mechanism: i8,
+    pub salt: Vec<u8>,
+}
+
+/// Reply to a declaration.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Receipt {
+    /// The node has to load the metadata up to here.
+    pub offset: Offset,
+    /// `None` if a user's history has grown since the node hashed the passwords. It has to declare them again.
+    pub notices: Option<Vec<Notice>>,
+}
+
+impl Declaration {
+    /// True if each password can be compared with all that its user has had.
+    fn has_all_hashes(&self, image: &Image) -> bool {
+        let claims = Claims::of(image);
+        self.users.iter().all(|(user, password)| {
+            History::of(image, &claims, user).verifiers().all(|known| password.can_compare(known))
+        })
+    }
+}
+
+/// Applies the edits in a node's options: all of them, or none if one is invalid.
+pub fn declare(context: &mut Context<'_>, declaration: &Declaration) -> Decision<Result<Receipt, ApiError>> {
+    if !declaration.has_all_hashes(context.image) {
+        return Decision::reply(Ok(Receipt { offset: context.image.offset, notices: None }));
+    }
+    let plan = match Plan::new(context.image, declaration, context.random) {
+        Ok(plan) => plan,
+        Err(error) => return Decision::reply(Err(error)),
+    };
+
+    let records = plan.records(context.random);
+    let offset = match records.len().checked_sub(1) {
+        Some(others) => context.offset_after(others),
+        None => context.image.offset,
+    };
+    Decision { records, reply: Ok(Receipt { offset, notices: Some(plan.notices) }) }
+}

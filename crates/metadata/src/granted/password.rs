@@ -1,0 +1,116 @@
+//! The hashes that stand for a password in a declaration. The starting node computes them, so the controller never sees
+//! the password, and spends no time on hashing it.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+
+use rand::{Rng as _, RngCore};
+use serde::{Deserialize, Serialize};
+
+use super::claims::Claims;
+use super::history::{History, Verifier};
+use super::{HASHES, ITERATIONS};
+use crate::Image;
+use klamm_base::types::NodeId;
+use klamm_security::sasl::scram::{Credential, Hash};
+
+/// Password of the options.
+pub trait Password {
+    /// `SaltedPassword` of RFC 5802.
+    fn salted(&self, hash: Hash, salt: &[u8], iterations: NonZeroU32) -> Vec<u8>;
+}
+
+impl Password for String {
+    fn salted(&self, hash: Hash, salt: &[u8], iterations: NonZeroU32) -> Vec<u8> {
+        hash.salt(self, salt, iterations)
+    }
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct ScramKeys {
+    stored_key: Vec<u8>,
+    server_key: Vec<u8>,
+}
+
+impl ScramKeys {
+    fn new(password: &impl Password, hash: Hash, salt: &[u8]) -> Self {
+        let salted = password.salted(hash, salt, ITERATIONS);
+        let credential = Credential::from_salted(hash, &salted, Vec::new(), ITERATIONS);
+        Self { stored_key: credential.stored_key, server_key: credential.server_key }
+    }
+}
+
+/// A password's credentials, and its hashes for comparing it with the user's history.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct HashedPassword {
+    salt: Vec<u8>,
+    sha256: ScramKeys,
+    sha512: ScramKeys,
+    /// One for each combination of mechanism, salt and iterations in the history.
+    verifiers: Vec<Verifier>,
+}
+
+impl HashedPassword {
+    fn new(password: &impl Password, salt: Vec<u8>, history: &History) -> Self {
+        let sha256 = ScramKeys::new(password, Hash::Sha256, &salt);
+        let sha512 = ScramKeys::new(password, Hash::Sha512, &salt);
+        let mut hashed = Self { salt, sha256, sha512, verifiers: Vec::new() };
+        hashed.verifiers = HASHES.map(|hash| Verifier::of(hash, hashed.credential(hash))).into();
+
+        for known in history.verifiers() {
+            if !hashed.can_compare(known) {
+                hashed.verifiers.push(Verifier { digest: Some(known.digest_of(password)), ..known.clone() });
+            }
+        }
+        hashed
+    }
+
+    pub(super) fn credential(&self, hash: Hash) -> Credential {
+        let keys = match hash {
+            Hash::Sha256 => &self.sha256,
+            Hash::Sha512 => &self.sha512,
+        };
+        Credential {
+            salt: self.salt.clone(),
+            stored_key: keys.stored_key.clone(),
+            server_key: keys.server_key.clone(),
+            iterations: ITERATIONS,
+        }
+    }
+
+    pub(super) fn can_compare(&self, known: &Verifier) -> bool {
+        self.verifiers
+            .iter()
+            .any(|own| own.hash == known.hash && own.salt == known.salt && own.iterations == known.iterations)
+    }
+
+    pub(super) fn matches(&self, known: &Verifier) -> bool {
+        debug_assert!(known.digest.is_none() || self.can_compare(known), "a hash of the password is missing");
+        self.verifiers.contains(known)
+    }
+}
+
+/// Hashes the passwords of a node's options, by user. Each costs some milliseconds.
+pub fn hash_passwords(
+    image: &Image,
+    node: NodeId,
+    users: &[(String, impl Password)],
+    random: &mut dyn RngCore,
+) -> BTreeMap<String, HashedPassword> {
+    let claims = Claims::of(image);
+    let mut hashed = BTreeMap::new();
+    for (user, password) in users {
+        let history = History::of(image, &claims, user);
+        let salt = salt_for(&history, node, random);
+        hashed.insert(user.clone(), HashedPassword::new(password, salt, &history));
+    }
+    hashed
+}
+
+/// Nodes share a salt where they can, so that a start hashes a password only once for each mechanism.
+pub(super) fn salt_for(history: &History, node: NodeId, random: &mut dyn RngCore) -> Vec<u8> {
+    match history.given.get(&node).or_else(|| history.given.values().next()) {
+        Some(known) => known.salt.clone(),
+        None => random.random::<[u8; 16]>().to_vec(),
+    }
+}

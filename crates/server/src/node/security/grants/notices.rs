@@ -1,0 +1,105 @@
+//! What a start logs about users and ACLs.
+
+use std::collections::BTreeSet;
+
+use super::Grants;
+use klamm_metadata::Image;
+use klamm_metadata::granted::{AclOutcome, Notice, UserOutcome, describe};
+use klamm_security::acl::Acl;
+
+/// Number of users and of ACLs that a log line names.
+const NAMED_MAX: usize = 20;
+
+pub(super) fn log(notice: &Notice) {
+    match notice {
+        Notice::User(user, outcome) => log_user(user, *outcome),
+        Notice::Acl(acl, outcome) => log_acl(acl, *outcome),
+    }
+}
+
+fn log_user(user: &str, outcome: UserOutcome) {
+    match outcome {
+        UserOutcome::Unchanged => {}
+        UserOutcome::Added => klamm_base::info!(?user, "added user of --user or --users-file"),
+        UserOutcome::Replaced => {
+            klamm_base::warn!(?user, "replaced the password with that of --user or --users-file")
+        }
+        UserOutcome::Removed => klamm_base::warn!(
+            ?user,
+            "removed user that --user no longer names, on all nodes: if that is a mistake, correct --user or --users-file and \
+             restart this node"
+        ),
+        UserOutcome::Kept => klamm_base::warn!(
+            ?user,
+            "kept a user that --user does not name, as this node has a new disk and other nodes name the user: add it here, or \
+             drop it on the other nodes"
+        ),
+        UserOutcome::Recreated => klamm_base::warn!(
+            ?user,
+            "kept a user that --user no longer names, as kafka-configs has created it after another node removed it: \
+             kafka-configs removes it"
+        ),
+        UserOutcome::Mixed => klamm_base::warn!(
+            ?user,
+            "the two SCRAM mechanisms have different passwords, and that of --user or --users-file is one of them: set the \
+             intended password with kafka-configs, which ends the other"
+        ),
+        UserOutcome::Outdated => klamm_base::warn!(
+            ?user,
+            "the password of --user or --users-file is outdated, as kafka-configs or another node has since changed \
+             it or removed the user: give this node the current password or a new one, or drop the user. To return to this \
+             one, set it with kafka-configs"
+        ),
+    }
+}
+
+fn log_acl(acl: &str, outcome: AclOutcome) {
+    match outcome {
+        AclOutcome::Removed => klamm_base::info!(?acl, "removed ACL that --allow no longer names"),
+        AclOutcome::Restored => klamm_base::info!(?acl, "restored ACL that --allow names again"),
+        AclOutcome::Kept => klamm_base::warn!(
+            ?acl,
+            "kept an ACL that --allow does not name, as this node has a new disk and other nodes name the ACL: add it here, or \
+             drop it on the other nodes"
+        ),
+        AclOutcome::Outdated => klamm_base::warn!(
+            ?acl,
+            "an ACL of --allow is outdated and does not apply, as a node has dropped it: drop it here too. To get it back, \
+             restart all nodes with it, or add it with kafka-acls"
+        ),
+        AclOutcome::Revoked => klamm_base::warn!(
+            ?acl,
+            "an ACL of --allow is outdated and does not apply, as kafka-acls has removed it: drop it from --allow. To get it \
+             back, add it with kafka-acls"
+        ),
+    }
+}
+
+/// Names the users who can log in without being in the options.
+pub(super) fn warn_of_other_users(grants: &Grants, image: &Image) {
+    let mut users: BTreeSet<&str> = image.security.credentials().map(|(_, user, _)| user).collect();
+    for (user, _) in &grants.users {
+        users.remove(user.as_str());
+    }
+    if !users.is_empty() {
+        klamm_base::warn!(
+            count = users.len(),
+            users = ?users.iter().take(NAMED_MAX).collect::<Vec<_>>(),
+            "stored users that --user does not name can authenticate; kafka-configs removes them"
+        );
+    }
+}
+
+/// Names the ACLs that apply without being in the options.
+pub(super) fn warn_of_other_acls(grants: &Grants, image: &Image) {
+    let given: Vec<Acl> = grants.acls.iter().cloned().map(Acl::from).collect();
+    let others = image.security.acls().iter().filter(|acl| !given.contains(acl));
+    let acls: Vec<String> = others.map(|acl| describe(acl)).collect();
+    if !acls.is_empty() {
+        klamm_base::warn!(
+            count = acls.len(),
+            acls = ?acls.iter().take(NAMED_MAX).collect::<Vec<_>>(),
+            "stored ACLs that --allow does not name apply too; kafka-acls removes them"
+        );
+    }
+}
