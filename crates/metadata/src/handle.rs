@@ -22,7 +22,7 @@ use super::controller::{
     Context, Decision, RECORDS_PER_REQUEST_MAX, Results, Settings, configs, features, producer_ids, rewind,
     topics,
 };
-use super::follow::{FirstImage, Follow, Progress, blocking};
+use super::follow::{FirstImage, Follow, Progress, Snapshots, blocking};
 use super::image::{Delta, Endpoint, Image};
 use super::loader::Loader;
 use super::own_epoch::OwnEpoch;
@@ -267,11 +267,7 @@ impl Metadata {
             shared: Arc::clone(&shared),
             clock: options.clock.clone(),
             quorum: Arc::clone(&quorum),
-            due: Due::new(
-                options.config.metadata_log_max_record_bytes_between_snapshots,
-                options.config.metadata_log_max_snapshot_interval_ms,
-                options.clock.monotonic_ms(),
-            ),
+            snapshots: snapshots(&options, &quorum, &shared),
             first: if leads_alone { FirstImage::WhenActive } else { FirstImage::WhenLoaded },
             reconcile_at_ms: None,
             registered: false,
@@ -710,6 +706,15 @@ async fn open_quorum(
         security: Arc::clone(&options.security),
     };
     Quorum::open(options).await
+}
+
+fn snapshots(options: &MetadataOptions, quorum: &Arc<Quorum>, shared: &Arc<Shared>) -> Snapshots {
+    let due = Due::new(
+        options.config.metadata_log_max_record_bytes_between_snapshots,
+        options.config.metadata_log_max_snapshot_interval_ms,
+        options.clock.monotonic_ms(),
+    );
+    Snapshots::new(due, Arc::clone(quorum), Arc::clone(shared), options.clock.clone())
 }
 
 /// Creates the registration of this node's broker.

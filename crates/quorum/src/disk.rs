@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 
 use super::control::ControlRecord;
 use super::core::DurableState;
-use super::core::history::LogView;
+use super::core::history::{LogView, Membership};
 use super::core::message::{Batch, NewRecords, SnapshotContents, SnapshotId};
 use super::election::{ElectionState, ReplicaKey};
 use super::files::SnapshotFiles;
@@ -30,43 +30,99 @@ pub(crate) struct Disk {
     pub clock: Clock,
 }
 
+/// Committed part of the log, as the previous core of this process knew it.
+#[derive(Clone, Default)]
+pub(crate) struct KnownPrefix {
+    pub end: Offset,
+    pub log: LogView,
+    pub membership: Membership,
+}
+
+/// What the log says after its newest snapshot.
+#[derive(Default)]
+struct Tail {
+    epochs: Vec<(LeaderEpoch, Offset)>,
+    control: Vec<(Offset, ControlRecord)>,
+}
+
 impl Disk {
     /// Reads the state that the core starts with, and discards a log that the snapshot has replaced. Blocks.
     pub fn recover_state(&self) -> Result<DurableState, StorageError> {
+        self.recover_state_after(&KnownPrefix::default())
+    }
+
+    /// Like [`Self::recover_state`]. It reads only the records that neither the snapshot nor the prefix covers, so
+    /// damage in the others does not matter.
+    pub fn recover_state_after(&self, known: &KnownPrefix) -> Result<DurableState, StorageError> {
         let election = read_election(&self.store)?;
         let lost_writes = self.store.has_lost_synced_writes();
-        let mut snapshots = self.files.list()?;
+        let snapshots = self.files.list()?;
         let snapshot = match snapshots.last() {
             Some(id) => self.files.open(*id)?.contents()?.map(|contents| (*id, contents)),
             None => None,
         };
-        let mut offsets = self.log.offsets();
-        let (mut epochs, mut control) = (Vec::<(LeaderEpoch, Offset)>::new(), Vec::new());
+
+        let offsets = self.log.offsets();
         let covered = snapshot.as_ref().map_or(0, |(id, _)| id.end_offset);
-        for_each_batch(&self.log, |batch| {
-            if epochs.last().is_none_or(|(epoch, _)| *epoch < batch.leader_epoch()) {
-                epochs.push((batch.leader_epoch(), batch.base_offset().max(offsets.log_start)));
+        let Tail { epochs, mut control } = self.read_tail(covered, known).map_err(with_remedy)?;
+        let mut log = LogView { start: offsets.log_start, end: offsets.log_end, epochs, snapshots };
+
+        let mut earlier = self.indexed_epochs()?;
+        if let Some((id, _)) = &snapshot {
+            earlier.retain(|(_, start)| *start < covered);
+            let agrees = earlier.last().map(|(epoch, _)| *epoch == id.epoch);
+
+            let is_older = log.epochs.last().or(earlier.last()).is_some_and(|(epoch, _)| *epoch < id.epoch);
+            if log.end < covered || is_older || (lost_writes && agrees == Some(false)) {
+                // The process ended after it fetched the snapshot and before it reset the log, or the store has lost
+                // writes. Records of other epochs behind the snapshot's end were never committed.
+                self.restart_log_at(covered)?;
+                self.files.delete_before(covered)?;
+                log.reset(*id);
+                control.clear();
+            } else if agrees == Some(true) {
+                log.epochs.retain(|(epoch, _)| *epoch > id.epoch);
+                log.epochs.splice(..0, earlier);
+            } else if log.start < covered {
+                // Without their epochs, the records before the snapshot cannot be served.
+                log.delete_before(covered);
             }
-            let said = control_of(batch).map_err(|problem| damaged(batch, &problem))?;
-            control.extend(said.into_iter().filter(|(offset, _)| *offset >= covered));
+        }
+        Ok(DurableState { election, log, snapshot, control, lost_writes })
+    }
+
+    fn read_tail(&self, from: Offset, known: &KnownPrefix) -> Result<Tail, StorageError> {
+        let offsets = self.log.offsets();
+        let unknown_from = known.end.min(offsets.log_end).max(from).max(offsets.log_start);
+
+        let mut tail = Tail::default();
+        if from < known.end.min(offsets.log_end) {
+            let mut known_log = known.log.clone();
+            known_log.truncate(unknown_from);
+            known_log.delete_before(from);
+            tail.epochs = known_log.epochs;
+            tail.control = known.membership.records_within(&(from..unknown_from));
+        }
+
+        for_each_batch(&self.log, unknown_from, |batch| {
+            if tail.epochs.last().is_none_or(|(epoch, _)| *epoch < batch.leader_epoch()) {
+                tail.epochs.push((batch.leader_epoch(), batch.base_offset().max(unknown_from)));
+            }
+            let control = control_of(batch).map_err(|problem| damaged(batch, &problem))?;
+            tail.control.extend(control.into_iter().filter(|(offset, _)| *offset >= unknown_from));
             Ok(())
         })?;
-        if let Some((id, _)) = &snapshot
-            && (offsets.log_end < id.end_offset
-                || epochs.last().is_some_and(|(epoch, _)| *epoch < id.epoch)
-                || (lost_writes && diverges_from(&epochs, *id)))
-        {
-            // The process ended after it fetched the snapshot and before it reset the log, or the store has lost
-            // writes. Records of other epochs behind the snapshot's end were never committed.
-            self.restart_log_at(id.end_offset)?;
-            self.files.delete_before(id.end_offset)?;
-            snapshots = vec![*id];
-            offsets = self.log.offsets();
-            epochs.clear();
-            control.clear();
+        Ok(tail)
+    }
+
+    /// Returns the start offsets of the epochs as the store has them, which needs no read of records.
+    fn indexed_epochs(&self) -> Result<Vec<(LeaderEpoch, Offset)>, StorageError> {
+        // An epoch whose first append was lost would claim the records of earlier epochs that are fetched next.
+        let end = self.log.offsets().log_end;
+        if self.log.epochs().last().is_some_and(|(_, start)| *start >= end) {
+            self.log.truncate_to(end)?;
         }
-        let log = LogView { start: offsets.log_start, end: offsets.log_end, epochs, snapshots };
-        Ok(DurableState { election, log, snapshot, control, lost_writes })
+        Ok(self.log.epochs())
     }
 
     /// Queues a batch of this leader. `extra` goes into the same write.
@@ -136,6 +192,8 @@ impl Disk {
 
     /// Deletes the log before an offset, and the snapshots that end before it. Blocks.
     pub fn delete_before(&self, start: Offset) -> Result<(), StorageError> {
+        // A snapshot ends there, so it is committed, even if no leader has said so since the start.
+        self.log.set_high_watermark(start);
         let advanced = self.log.delete_before(start);
         advanced.map_err(|problem| StorageError::Write(problem.to_string()))?;
         self.files.delete_before(start)
@@ -156,9 +214,13 @@ impl Disk {
     }
 }
 
-/// True if a log with these epochs has another record at the end of the snapshot than the snapshot covers.
-fn diverges_from(epochs: &[(LeaderEpoch, Offset)], id: SnapshotId) -> bool {
-    epochs.iter().rfind(|(_, start)| *start < id.end_offset).is_some_and(|(epoch, _)| *epoch != id.epoch)
+/// Explains the refusal of a log that may have lost committed records.
+fn with_remedy(error: StorageError) -> StorageError {
+    let StorageError::Damaged(problem) = error else { return error };
+    StorageError::Damaged(format!(
+        "{problem}; no snapshot has these records. If the error stays, replace this node while a majority of the other \
+         voters runs, or restore a backup"
+    ))
 }
 
 /// Returns the id and directory id of this node.
@@ -209,13 +271,14 @@ pub(crate) fn batches_of(bytes: &Bytes) -> Vec<Batch> {
     batches
 }
 
-/// Calls `visit` for every batch of the log, in order. Blocks.
+/// Calls `visit` for every batch of the log that has records from an offset on, in order. Blocks.
 pub(crate) fn for_each_batch(
     log: &Partition,
+    from: Offset,
     mut visit: impl FnMut(&BatchView) -> Result<(), StorageError>,
 ) -> Result<(), StorageError> {
     let offsets = log.offsets();
-    let mut next = offsets.log_start;
+    let mut next = from.max(offsets.log_start);
     while next < offsets.log_end {
         let read = log.read(next, READ_BYTES, true, ReadUpTo::LogEnd);
         let read = read.map_err(|error| StorageError::Damaged(format!("the metadata log: {error}")))?;

@@ -14,16 +14,18 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::core::catch_up::epoch_request;
+use super::core::disk_faults::DiskReport;
 use super::core::message::{
     Action, Destination, Event, Fetched, FetchedSnapshot, Header, Leadership, NewRecords, Progress, Request,
-    Response, RoleName, Token,
+    Response, RoleName, SnapshotId, Token,
 };
 use super::core::{Config, QuorumCore};
-use super::disk::Disk;
+use super::disk::{Disk, KnownPrefix};
 use super::handle::{Answer, Shared, Work};
 use super::meters::Meters;
 use super::voters::Voters;
 use super::wire;
+use klamm_base::error::explain::is_unreadable;
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
 use klamm_base::types::{LeaderEpoch, NodeId, Offset};
 use klamm_client::security::PeerSecurity;
@@ -316,7 +318,7 @@ impl Executor {
         wire::Call { cluster_id, listener, timeout_ms, denial: std::sync::OnceLock::new() }
     }
 
-    async fn reply(&self, token: Token, response: Response) {
+    async fn reply(&mut self, token: Token, response: Response) {
         let mut records = Vec::new();
         let mut response = response;
         if let Response::Fetch(header, fetched) = &mut response
@@ -330,6 +332,9 @@ impl Executor {
         if let Response::FetchSnapshot(header, chunk) = &mut response
             && header.error.is_none()
         {
+            if chunk.position == 0 {
+                self.verify_snapshot(chunk.id);
+            }
             header.error = self.read_chunk(chunk).await.err();
         }
         self.shared.answer(token, Answer { response, records });
@@ -348,6 +353,25 @@ impl Executor {
         let read = tokio::task::spawn_blocking(move || log.read(from, bytes_max, true, ReadUpTo::LogEnd));
         let read = read.await.map_err(|_| ErrorCode::UnknownServerError)?;
         read.map(|read| read.batches).map_err(failed)
+    }
+
+    /// Checks a snapshot in the background. A node that fetches a corrupt one discards it, and only asks again.
+    fn verify_snapshot(&mut self, id: SnapshotId) {
+        let files = self.disk.files.clone();
+        let shared = Arc::clone(&self.shared);
+        while self.requests.try_join_next().is_some() {}
+        self.requests.spawn(async move {
+            let cause = match blocking(move || files.open(id)?.contents()).await {
+                Ok(None) => "it is incomplete".to_owned(),
+                Err(problem) if matches!(problem, StorageError::Damaged(_)) || is_unreadable(&problem) => {
+                    problem.to_string()
+                }
+                Ok(Some(_)) | Err(_) => return,
+            };
+            let effect = "a new one replaces it";
+            error!(end_offset = id.end_offset, cause, effect, "metadata snapshot is damaged");
+            shared.report_disk(DiskReport::DamagedSnapshot(id));
+        });
     }
 
     async fn read_chunk(&self, chunk: &mut FetchedSnapshot) -> Result<(), ErrorCode> {
@@ -370,6 +394,15 @@ impl Executor {
         error!(%problem, "cannot write metadata log");
         let voters = self.shared.with_core(|core| core.membership().voters().clone()).unwrap_or_default();
         let was_voter = self.shared.with_core(|core| core.was_voter) == Some(true);
+        let committed = self.shared.progress.borrow().committed;
+        let known = self
+            .shared
+            .with_core(|core| KnownPrefix {
+                end: committed,
+                log: core.log().clone(),
+                membership: core.membership().clone(),
+            })
+            .unwrap_or_default();
         self.resign();
         self.shared.replace(None);
         self.appends.clear();
@@ -393,7 +426,8 @@ impl Executor {
                 continue;
             }
             let disk = self.disk.clone();
-            match blocking(move || disk.recover_state()).await {
+            let known = known.clone();
+            match blocking(move || disk.recover_state_after(&known)).await {
                 Ok(durable_state) => {
                     self.config.seed = self.config.seed.wrapping_add(1);
                     self.config.auto_join |= self.shared.may_join.load(Ordering::Relaxed);
@@ -411,8 +445,8 @@ impl Executor {
 
     /// Resigns if this node leads, as it cannot store any more records.
     fn resign(&mut self) {
-        let (now_ms, epoch) = (self.disk.clock.steady_ms(), self.shared.leadership.borrow().epoch);
-        let resigned = self.shared.with_core(|core| core.step(now_ms, Event::Resign(epoch)));
+        let now_ms = self.disk.clock.steady_ms();
+        let resigned = self.shared.with_core(|core| core.report_disk(now_ms, DiskReport::Unwritable));
         for action in resigned.unwrap_or_default() {
             if let Action::Send { correlation, to, request: request @ Request::End(_) } = action {
                 self.send(correlation, &to, request);

@@ -22,7 +22,7 @@ pub fn export(log: &Partition, directory: &Path) -> Result<PathBuf, StorageError
     let failed = |error: io::Error| StorageError::Write(format!("{}: {error}", path.display()));
     private::create_directory(directory).map_err(failed)?;
     let mut file = io::BufWriter::new(private::create_file(&path).map_err(failed)?);
-    for_each_batch(log, |batch| file.write_all(batch.bytes()).map_err(failed))?;
+    for_each_batch(log, 0, |batch| file.write_all(batch.bytes()).map_err(failed))?;
     file.into_inner().map_err(|error| failed(error.into_error()))?.sync_all().map_err(failed)?;
     Ok(path)
 }

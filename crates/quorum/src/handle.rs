@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OnceCell, mpsc, oneshot, watch};
 
 use super::contact::{self, Contact, Leaderless};
+use super::core::disk_faults::DiskReport;
 use super::core::message::{
     Action, Event, Leadership, QuorumState, Request, Response, RoleName, SnapshotContents, SnapshotId, Token,
 };
@@ -165,6 +166,7 @@ pub struct Shared {
     pub leadership: watch::Sender<Leadership>,
     pub progress: watch::Sender<Progress>,
     startup_offset: watch::Sender<Option<Offset>>,
+    damage_end: watch::Sender<Option<Offset>>,
     pub(crate) meters: Mutex<Meters>,
     pub(crate) contact: Mutex<Contact>,
     pub(crate) lineage: Lineage,
@@ -188,9 +190,21 @@ impl Shared {
         }
     }
 
+    /// Passes a finding about the disk to the core and queues its actions.
+    pub(crate) fn report_disk(&self, report: DiskReport) {
+        self.advance(&mut self.state.lock(), |core, now_ms| core.report_disk(now_ms, report));
+    }
+
     fn step_with(&self, state: &mut State, event: Event) {
+        self.advance(state, |core, now_ms| core.step(now_ms, event));
+    }
+
+    fn advance(&self, state: &mut State, step: impl FnOnce(&mut QuorumCore, i64) -> Vec<Action>) {
         let Some(core) = &mut state.core else { return };
-        let actions = core.step(self.clock.steady_ms(), event);
+        let actions = step(core, self.clock.steady_ms());
+
+        let damage_end = core.damage_end();
+        self.damage_end.send_if_modified(|known| std::mem::replace(known, damage_end) != damage_end);
         if core.startup_offset().is_some() && self.startup_offset.borrow().is_none() {
             self.startup_offset.send_replace(core.startup_offset());
         }
@@ -284,19 +298,21 @@ impl Quorum {
             leadership: watch::Sender::new(Leadership::unknown()),
             progress: watch::Sender::new(Progress::default()),
             startup_offset: watch::Sender::new(None),
+            damage_end: watch::Sender::new(None),
             meters: Mutex::default(),
             traffic: Arc::default(),
         });
         shared.replace(Some((core, actions)));
         tokio::spawn(contact::run(Arc::clone(&shared)));
         tokio::spawn(feed::run(Arc::clone(&shared), disk.clone(), log_start, events));
-        let (watched, store, timeout_ms) =
-            (Arc::clone(&shared), disk.store.clone(), config.timing.fetch_timeout_ms);
+        let watched = Arc::clone(&shared);
+        let watched_disk = disk.clone();
+        let timeout_ms = config.timing.fetch_timeout_ms;
         let executor = Executor::new(Arc::clone(&shared), disk, config, Arc::clone(&cluster_id), security);
         tokio::spawn(async move {
             tokio::select! {
                 () = executor.run(queue) => {}
-                never = watchdog::run(&watched, store, timeout_ms) => match never {},
+                never = watchdog::run(&watched, watched_disk, timeout_ms) => match never {},
             }
             // The receiver may be gone.
             let _ = ended.send(());
@@ -320,6 +336,13 @@ impl Quorum {
     /// watermark of a leader that this node has reached. It is set once.
     pub fn startup_offset(&self) -> watch::Receiver<Option<Offset>> {
         self.shared.startup_offset.subscribe()
+    }
+
+    /// Subscribes to the offset that a snapshot has to reach to replace the damage in the log or the newest snapshot;
+    /// `None` without damage. This node does not lead until the listener has saved one, unless it is the only voter.
+    #[doc(hidden)]
+    pub fn damage_end(&self) -> watch::Receiver<Option<Offset>> {
+        self.shared.damage_end.subscribe()
     }
 
     /// Returns the id of the cluster.
@@ -490,7 +513,7 @@ impl Quorum {
     }
 
     /// Writes a snapshot of all records before `id.end_offset`, at which an event [`Committed`] ended. The log that
-    /// the previous snapshot covers is deleted.
+    /// the previous snapshot covers is deleted, and all before this one if it is damaged.
     ///
     /// # Errors
     /// Returns an error if the snapshot cannot be written, or if the voters are unknown, as the node is stopping or

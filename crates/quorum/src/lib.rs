@@ -7,7 +7,7 @@
 //! - `handle`: interface for the rest of the node; `driver`: executes the actions of the core; `feed`: delivers
 //!   committed records to the listener; `wire`: requests to other nodes; `disk`: durable state;
 //! - `contact`: unreachable voters while there is no leader; `lineage`: refuses the leader of another history;
-//! - `watchdog`: makes a leader resign when its disk hangs;
+//! - `watchdog`: reports a disk that hangs, and a damaged log, to the core;
 //! - [`other_voters`]: their addresses, for the steps of a startup that precede opening the log;
 //! - [`offline`]: log of a node that is not running; [`export`]: the log as a file for Kafka's tools.
 //!

@@ -85,7 +85,7 @@ impl OfflineLog {
         from: Offset,
         mut visit: impl FnMut(Offset, LeaderEpoch, Bytes) -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
-        for_each_batch(&self.disk.log, |batch| {
+        for_each_batch(&self.disk.log, from, |batch| {
             if batch.is_control() {
                 return Ok(());
             }

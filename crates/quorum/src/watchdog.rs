@@ -1,21 +1,53 @@
-//! Makes a leader resign when its disk hangs.
+//! Reports the [faults of the disk](super::core::disk_faults) that no operation of the quorum returns: a write that
+//! hangs, and damage that any reader of the log has found.
 //!
 //! A leader answers fetches from memory, so its followers stay with it although it can commit nothing. (Kafka's
 //! leader blocks in its write, and they time out.) The resignation needs no write. Each later epoch does, so the node
 //! is not elected again before its disk responds, and its broker, which does not learn of the successor, is fenced.
 
 use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
 
-use super::core::message::Event;
+use super::core::disk_faults::DiskReport;
+use super::disk::Disk;
+use super::driver::blocking;
 use super::handle::Shared;
+use klamm_log::Partition;
 use klamm_storage::Store;
 
 /// Time that a write may take, in units of `controller.quorum.fetch.timeout.ms`. Kafka allows it one, so a merely slow
 /// disk is far from it.
 const WRITE_TIMEOUTS: i64 = 5;
+/// Interval of checks whether damage is still there. It is below the election timeout, so that a core which has
+/// replaced another one learns of the damage in time.
+const REVIEW: Duration = Duration::from_millis(250);
 
 /// Runs for ever; dropping the future stops it.
-pub(crate) async fn run(shared: &Shared, store: Store, fetch_timeout_ms: i64) -> Infallible {
+pub(crate) async fn run(shared: &Shared, disk: Disk, fetch_timeout_ms: i64) -> Infallible {
+    tokio::select! {
+        never = watch_writes(shared, &disk.store, fetch_timeout_ms) => never,
+        never = watch_damage(shared, &disk.log) => never,
+    }
+}
+
+async fn watch_damage(shared: &Shared, log: &Arc<Partition>) -> Infallible {
+    loop {
+        let end = log.flaws().holes.last().map(|hole| hole.end);
+        shared.report_disk(DiskReport::LogDamage(end));
+        if end.is_none() {
+            log.until_damaged().await;
+            continue;
+        }
+
+        tokio::time::sleep(REVIEW).await;
+        let reviewed = Arc::clone(log);
+        // After an error the holes stay, and are reviewed again.
+        let _ = blocking(move || reviewed.review_holes()).await;
+    }
+}
+
+async fn watch_writes(shared: &Shared, store: &Store, fetch_timeout_ms: i64) -> Infallible {
     let (clock, mut progress) = (&shared.clock, shared.progress.subscribe());
     let replaceable =
         || shared.with_core(|core| core.is_replaceable_leader().then(|| core.epoch())).flatten();
@@ -36,7 +68,7 @@ pub(crate) async fn run(shared: &Shared, store: Store, fetch_timeout_ms: i64) ->
             } => continue,
         }
         if replaceable() == Some(epoch) {
-            shared.step(Event::Resign(epoch));
+            shared.report_disk(DiskReport::Unwritable);
             klamm_base::error!(epoch, waited_ms, "the disk is not responding, resigned as active controller");
         }
     }

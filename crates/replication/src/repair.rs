@@ -20,7 +20,7 @@ use super::recovery::partition_of;
 use super::session::{SessionFetch, SessionPartition};
 use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::error::{ErrorCode, StorageError, name};
-use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicIdPartition};
+use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, LeaderEpoch, NodeId, Offset, TopicIdPartition};
 use klamm_client::Peer;
 use klamm_log::{Flaws, LeaderResponse, LogManager, Ops, Partition, Patch, Replacement};
 use klamm_metadata::image::{Image, PartitionImage};
@@ -129,7 +129,10 @@ impl Repairs {
                 copies[usize::from(job.is_throttled)] += usize::from(job.is_copying());
             }
             let mut earlier = std::mem::take(&mut jobs);
-            for log in &environment.logs.flawed() {
+            let mut flawed = environment.logs.flawed();
+            // The quorum repairs its own log.
+            flawed.retain(|log| log.topic_id() != CLUSTER_METADATA_TOPIC_ID);
+            for log in &flawed {
                 let (key, image) = (key_of(log), self.image.lock().clone());
                 let mut job = earlier.remove(&key).unwrap_or_default();
                 let seen = (partition_of(&image, key).map(|one| one.partition_epoch), log.flaws());

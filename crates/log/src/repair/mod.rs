@@ -102,12 +102,25 @@ pub(crate) struct Condition {
 pub(crate) struct Flawed {
     logs: Mutex<BTreeSet<(Uuid, i32)>>,
     changed: Notify,
+    hole_found: Notify,
 }
 
 impl Partition {
     #[doc(hidden)]
     pub fn flaws(&self) -> Flaws {
         self.inner.lock().condition.flaws.clone()
+    }
+
+    /// Waits until the log has a hole.
+    #[doc(hidden)]
+    pub async fn until_damaged(&self) {
+        loop {
+            let found = self.shared.flawed.hole_found.notified();
+            if !self.flaws().holes.is_empty() {
+                return;
+            }
+            found.await;
+        }
     }
 
     /// True if the replica is to stay out of the ISR, and fetch nothing, until it is repaired.
@@ -149,6 +162,7 @@ impl Partition {
     fn list_as_flawed(&self) {
         self.shared.flawed.logs.lock().insert((self.topic_id(), self.index()));
         self.shared.flawed.changed.notify_one();
+        self.shared.flawed.hole_found.notify_waiters();
     }
 }
 

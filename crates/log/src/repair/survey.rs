@@ -7,7 +7,7 @@ use crate::partition::Partition;
 use crate::read::Header;
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::is_unreadable;
-use klamm_base::types::{Offset, PartitionId};
+use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, Offset, PartitionId};
 use klamm_protocol::batch::batch_length;
 use klamm_storage::{Extents, Reader};
 
@@ -130,7 +130,11 @@ impl Partition {
 
     pub(super) fn report_holes(&self, flaws: &Flaws, cause: &str) {
         let (partition, offsets) = (self.name(), flaws.offsets().to_string());
-        let effect = "they are repaired if another replica has them, and nothing is deleted otherwise";
+        let effect = if self.topic_id() == CLUSTER_METADATA_TOPIC_ID {
+            "a snapshot replaces them once they are applied, and this node leaves the quorum's leadership to others until then"
+        } else {
+            "they are repaired if another replica has them, and nothing is deleted otherwise"
+        };
         klamm_base::error!(partition, offsets, cause, effect, "records are damaged");
     }
 

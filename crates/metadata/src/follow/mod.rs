@@ -13,6 +13,8 @@
 //! triggers has to wait for [`Metadata::caught_up`](crate::Metadata::caught_up). Like Raft, this assumes that a
 //! majority of the voters has kept its log.
 
+mod snapshots;
+
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -26,7 +28,6 @@ use super::handle::Shared;
 use super::image::{Delta, Image};
 use super::loader::Loader;
 use super::publisher::{Publisher, broker_config};
-use super::snapshot::{self, Due};
 use super::status::count;
 use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::error::StorageError;
@@ -35,9 +36,11 @@ use klamm_client::{ActiveController, Address};
 use klamm_config::BrokerConfig;
 use klamm_config::broker::known;
 use klamm_config::key::ConfigKey;
-use klamm_quorum::{Leadership, Quorum, QuorumEvent, SnapshotId, SnapshotReader, VoterEndpoint};
+use klamm_quorum::{Leadership, Quorum, QuorumEvent, SnapshotReader, VoterEndpoint};
+use snapshots::Boundary;
+pub(crate) use snapshots::Snapshots;
 
-/// Pause after an image could not be applied to the logs.
+/// Pause after an image could not be applied to the logs, or a snapshot has not replaced the damage.
 const RETRY_MS: i64 = 1_000;
 /// Attempts to read a snapshot, and the pause between them.
 const READS_MAX: u32 = 50;
@@ -91,7 +94,7 @@ pub(crate) struct Follow {
     pub shared: Arc<Shared>,
     pub clock: Clock,
     pub quorum: Arc<Quorum>,
-    pub due: Due,
+    pub snapshots: Snapshots,
     pub first: FirstImage,
     /// Time of the next attempt, if an image could not be applied to the logs. Later images apply only their own changes.
     pub(crate) reconcile_at_ms: Option<MonotonicMs>,
@@ -105,6 +108,9 @@ impl Follow {
         let mut publishing = None;
         loop {
             if publishing.is_none() {
+                if self.first == FirstImage::Published {
+                    self.snapshots.write_if_needed(self.loader.offset());
+                }
                 publishing = self.publish_next();
             }
             let retry_ms = self.reconcile_at_ms.filter(|_| publishing.is_none());
@@ -113,7 +119,6 @@ impl Follow {
                 published = finished(&mut publishing) => {
                     publishing = None;
                     self.published(published);
-                    self.snapshot_if_due();
                 }
                 event = self.events.recv() => {
                     let Some(event) = event else { break };
@@ -124,6 +129,7 @@ impl Follow {
                 }
                 Ok(()) = self.leadership.changed() => self.publish_controller(),
                 Ok(()) = self.startup_offset.changed() => {}
+                () = self.snapshots.changed() => {}
                 () = self.clock.sleep_to(retry_ms.unwrap_or(MonotonicMs::MAX)), if retry_ms.is_some() => {
                     publishing = self.reconcile();
                 }
@@ -147,7 +153,7 @@ impl Follow {
                 }
                 self.loader.skip_to(committed.end_offset - 1, committed.epoch);
                 self.loaded(committed.timestamp_ms);
-                self.due.loaded(committed.bytes);
+                self.snapshots.due.loaded(committed.bytes);
                 let committed = committed.end_offset - 1;
                 self.progress.send_modify(|progress| progress.committed = committed);
                 if self.first == FirstImage::WhenRegistered && has_records {
@@ -189,43 +195,12 @@ impl Follow {
             Ok(image) => {
                 info!(end_offset = id.end_offset, epoch = id.epoch, "metadata snapshot loaded");
                 self.loader.reset(image);
-                self.due.taken(self.clock.monotonic_ms());
+                self.snapshots.due.taken(self.clock.monotonic_ms());
                 self.shared.counters.loaded.store(self.loader.offset(), Relaxed);
             }
             Err(error) => self.record_failed(&error),
         }
         self.progress.send_modify(|progress| progress.committed = id.end_offset - 1);
-    }
-
-    /// Writes a snapshot of the published image if one is due.
-    fn snapshot_if_due(&mut self) {
-        let now_ms = self.clock.monotonic_ms();
-        let image = self.shared.image();
-        let is_whole = image.offset == self.loader.offset() && !self.loader.in_transaction();
-        if self.first != FirstImage::Published || !is_whole || !self.due.is_due(now_ms) {
-            return;
-        }
-        self.due.taken(now_ms);
-        let values = match snapshot::values(&image) {
-            Ok(values) => values,
-            Err(error) => return error!(%error, "cannot encode metadata snapshot"),
-        };
-        let id = SnapshotId { end_offset: image.offset + 1, epoch: image.epoch };
-        let (quorum, shared, clock) =
-            (Arc::clone(&self.quorum), Arc::clone(&self.shared), self.clock.clone());
-        let last_timestamp_ms = shared.counters.last_timestamp_ms.load(Relaxed);
-        let bytes: usize = values.iter().map(bytes::Bytes::len).sum();
-        tokio::spawn(async move {
-            match quorum.save_snapshot(id, last_timestamp_ms, values.into_iter()).await {
-                Ok(()) => {
-                    info!(end_offset = id.end_offset, epoch = id.epoch, bytes, "metadata snapshot written");
-                    let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
-                    shared.counters.snapshot_bytes.store(bytes, Relaxed);
-                    shared.counters.snapshot_at_ms.store(clock.now_ms(), Relaxed);
-                }
-                Err(error) => error!(%error, "cannot write metadata snapshot"),
-            }
-        });
     }
 
     /// Publishes the address of the active controller. This node is active only once it has loaded all earlier
@@ -282,6 +257,10 @@ impl Follow {
             return None;
         }
         let (old, new) = (self.shared.image(), Arc::new(new.clone()));
+        if !self.loader.in_transaction() {
+            let timestamp_ms = self.shared.counters.last_timestamp_ms.load(Relaxed);
+            self.snapshots.boundary = Some(Boundary { image: Arc::clone(&new), timestamp_ms });
+        }
         let was_registered = std::mem::replace(&mut self.registered, self.publisher.is_registered(&new));
         let mut delta = self.loader.take_delta();
         if self.registered != was_registered {
@@ -466,5 +445,7 @@ pub fn load(mut snapshot: SnapshotReader) -> Result<Image, StorageError> {
     Ok(image)
 }
 
+#[cfg(test)]
+mod damage_tests;
 #[cfg(test)]
 mod tests;

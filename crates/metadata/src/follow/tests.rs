@@ -9,11 +9,12 @@ use uuid::Uuid;
 use super::*;
 use crate::ResourceType;
 use crate::handle::Loading;
+use crate::snapshot::Due;
 use crate::testing::Node;
 use klamm_base::clock::MonotonicMs;
 use klamm_log::Partition;
 use klamm_quorum::message::SnapshotContents;
-use klamm_quorum::{Committed, LogRecord, SnapshotFiles};
+use klamm_quorum::{Committed, LogRecord, SnapshotFiles, SnapshotId};
 use klamm_records::metadata_record::{
     BeginTransactionRecord, ConfigRecord, PartitionChangeRecord, PartitionRecord, Record, RemoveTopicRecord,
     TopicRecord,
@@ -43,6 +44,9 @@ impl Restart {
         let (shared, started) = Shared::new(&config);
         let (events, received) = mpsc::channel(1);
         let startup_offset = watch::Sender::new(startup_offset);
+        let due = Due::new(i64::MAX, 0, MonotonicMs::new(0));
+        let snapshots =
+            Snapshots::new(due, Arc::clone(metadata.quorum()), Arc::clone(&shared), Clock::virtual_at(0));
         let follow = Follow {
             events: received,
             leadership: metadata.quorum().leadership(),
@@ -61,7 +65,7 @@ impl Restart {
             shared,
             clock: Clock::virtual_at(0),
             quorum: Arc::clone(metadata.quorum()),
-            due: Due::new(i64::MAX, 0, MonotonicMs::new(0)),
+            snapshots,
             first: FirstImage::WhenLoaded,
             reconcile_at_ms: None,
             registered: false,

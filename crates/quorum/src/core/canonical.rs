@@ -77,8 +77,8 @@ impl QuorumCore {
     pub fn fingerprint(&self, hasher: &mut impl Hasher) {
         let Self { log, readable_end, membership, epoch, role, high_watermark, .. } = self;
         (log, readable_end, membership, epoch, role, high_watermark).hash(hasher);
-        let Self { connections, waiting, stopping, reported, installing, catch_up, .. } = self;
-        (connections, waiting, stopping, reported, installing, catch_up).hash(hasher);
+        let Self { connections, waiting, stopping, reported, installing, catch_up, damage, .. } = self;
+        (connections, waiting, stopping, reported, installing, catch_up, damage).hash(hasher);
     }
 
     /// Injects a wrong start offset of the leader's epoch; returns the right one.

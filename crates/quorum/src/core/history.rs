@@ -1,6 +1,8 @@
 //! Metadata of the log: its offsets, epochs and snapshots, and the voters and `kraft.version` at each offset
 //! (Kafka's `KRaftControlRecordStateMachine` and `VoterSetHistory`).
 
+use std::ops::Range;
+
 use super::super::control::ControlRecord;
 use super::super::voters::Voters;
 use super::message::{Batch, SnapshotContents, SnapshotId};
@@ -93,12 +95,12 @@ impl LogView {
         self.end = end;
     }
 
-    pub(super) fn truncate(&mut self, end: Offset) {
+    pub(crate) fn truncate(&mut self, end: Offset) {
         self.epochs.retain(|(_, start)| *start < end);
         self.end = end;
     }
 
-    pub(super) fn delete_before(&mut self, start: Offset) {
+    pub(crate) fn delete_before(&mut self, start: Offset) {
         let covered = self.epochs.partition_point(|(_, first)| *first <= start);
         self.epochs.drain(..covered.saturating_sub(1));
         if let Some((_, first)) = self.epochs.first_mut() {
@@ -108,7 +110,7 @@ impl LogView {
         self.start = start;
     }
 
-    pub(super) fn reset(&mut self, id: SnapshotId) {
+    pub(crate) fn reset(&mut self, id: SnapshotId) {
         *self = Self { start: id.end_offset, end: id.end_offset, epochs: Vec::new(), snapshots: vec![id] };
     }
 }
@@ -169,6 +171,14 @@ impl Membership {
             voters: voters.map(|(_, voters)| voters.clone()),
             kraft_version: level.map_or(0, |(_, level)| *level),
         }
+    }
+
+    /// Control records that have set the voters or `kraft.version` within a range of offsets.
+    pub(crate) fn records_within(&self, offsets: &Range<Offset>) -> Vec<(Offset, ControlRecord)> {
+        let voters =
+            self.voters.iter().map(|(offset, voters)| (*offset, ControlRecord::Voters(voters.clone())));
+        let levels = self.levels.iter().map(|(offset, level)| (*offset, ControlRecord::KRaftVersion(*level)));
+        levels.chain(voters).filter(|(offset, _)| offsets.contains(offset)).collect()
     }
 
     pub(super) fn append(&mut self, control: &[(Offset, ControlRecord)]) {

@@ -8,7 +8,7 @@ use super::super::voters::Voters;
 use super::history::Validity;
 use super::message::{
     Action, FetchRequest, FetchSnapshotRequest, Fetched, FetchedSnapshot, Header, NewRecords, Progress,
-    QuorumState, ReplicaState, Response, SnapshotId, Token,
+    QuorumState, ReplicaState, Response, Token,
 };
 use super::role::{Leader, Replica, Role};
 use super::{QuorumCore, WaitingFetch};
@@ -341,21 +341,6 @@ impl QuorumCore {
             && key.id != local
         {
             leader.record_contact(key, local, check_quorum_at_ms);
-        }
-    }
-
-    /// Registers a durable snapshot of this node. The log up to the previous snapshot is deleted; the part between
-    /// the two stays, for replicas that lag a little.
-    pub(super) fn snapshot_saved(&mut self, id: SnapshotId) {
-        if self.log.snapshots.last().is_some_and(|last| *last >= id) || id.end_offset > self.log.end {
-            return;
-        }
-        let older = self.log.snapshots.last().map(|older| older.end_offset);
-        self.log.snapshots.push(id);
-        if let Some(start) = older.filter(|start| *start > self.log.start) {
-            self.log.delete_before(start);
-            self.membership.delete_before(start);
-            self.actions.push(Action::DeleteBefore(start));
         }
     }
 

@@ -8,12 +8,13 @@
 //! - `election`: votes and transitions between roles; `leader`: state of the replicas, and fetches;
 //! - `follower`: replication from the leader; [`membership`]: changes of the voters (KIP-853);
 //! - `poll`: timeouts and retries; `connections`: requests in flight; [`history`]: metadata of the log;
-//! - [`catch_up`]: start of a node that has lost fsynced writes.
+//! - [`catch_up`]: start of a node that has lost fsynced writes; [`disk_faults`]: failed writes and damage.
 
 #[cfg(any(test, feature = "test-util"))]
 pub mod canonical;
 pub mod catch_up;
 mod connections;
+pub mod disk_faults;
 mod election;
 mod follower;
 pub mod history;
@@ -27,6 +28,7 @@ pub(crate) mod tests;
 
 use catch_up::CatchUp;
 use connections::Connections;
+use disk_faults::Damage;
 use history::{LogView, Membership};
 use message::{
     Action, Event, Header, Leadership, Request, Response, RoleName, SnapshotContents, SnapshotId, Token,
@@ -156,6 +158,7 @@ pub struct QuorumCore {
     installing: bool,
     /// Set until a node that has lost writes has caught up.
     catch_up: Option<CatchUp>,
+    damage: Damage,
     /// True once this process has been a voter with a current log.
     pub(crate) was_voter: bool,
     stopping: bool,
@@ -218,6 +221,7 @@ impl QuorumCore {
             waiting: Vec::new(),
             installing: false,
             catch_up: None,
+            damage: Damage::default(),
             was_voter: false,
             stopping: false,
             reported: None,

@@ -52,7 +52,7 @@ impl QuorumCore {
     }
 
     fn poll_unattached(&mut self, election_at_ms: Option<i64>) -> Option<i64> {
-        let may_stand = self.is_voter() && !self.is_catching_up() && !self.stopping;
+        let may_stand = self.is_voter() && !self.is_catching_up() && !self.is_damaged() && !self.stopping;
         match election_at_ms.filter(|_| may_stand) {
             Some(at_ms) if at_ms <= self.now_ms => {
                 self.become_prospective();
@@ -71,6 +71,10 @@ impl QuorumCore {
         is_lost: bool,
         missing: &[ReplicaKey],
     ) -> Option<i64> {
+        if self.is_damaged() {
+            self.give_up_election();
+            return None;
+        }
         if (election_at_ms <= self.now_ms && !self.stopping) || !self.is_voter() {
             // An empty fixed voter has waited for objections.
             if self.is_voter() && matches!(&self.role, Role::Prospective(role) if role.tally.is_won()) {
@@ -84,6 +88,10 @@ impl QuorumCore {
     }
 
     fn poll_candidate(&mut self, election_at_ms: i64, is_lost: bool, missing: &[ReplicaKey]) -> Option<i64> {
+        if self.is_damaged() {
+            self.become_unattached(self.epoch, None);
+            return None;
+        }
         if election_at_ms <= self.now_ms && !self.stopping {
             self.become_prospective();
             return None;
@@ -127,7 +135,7 @@ impl QuorumCore {
         if self.stopping {
             return Some(i64::MAX);
         }
-        if self.is_catching_up() {
+        if self.is_catching_up() || self.is_damaged() {
             return Some(self.fetch_next());
         }
         if self.is_voter() { self.poll_voting_follower() } else { Some(self.poll_observer()) }
@@ -201,7 +209,7 @@ impl QuorumCore {
         let is_alone = self.is_only_voter();
         let Role::Leader(leader) = &self.role else { return None };
         let has_lost_majority = leader.voters.len() > 1 && leader.check_quorum_at_ms <= self.now_ms;
-        if leader.resigning || has_lost_majority || (self.stopping && !is_alone) {
+        if leader.resigning || has_lost_majority || self.is_damaged() || (self.stopping && !is_alone) {
             self.resign();
             return None;
         }

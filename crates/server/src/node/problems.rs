@@ -241,9 +241,9 @@ fn of_flaws(broker: &BrokerHandles, sees: Sees<'_>, problems: &mut Vec<Finding>)
         }
         if log.topic_id() == CLUSTER_METADATA_TOPIC_ID {
             problems.push(Kind::DamagedRecords.found(
-                format!("The node's metadata log is damaged at the offsets {}, so its next start may fail.", flaws.offsets()),
-                "In a cluster, replace the node once every partition has another replica in sync. Keep a single node \
-                 running until its records are copied elsewhere.",
+                format!("The node's metadata log is damaged at the offsets {}, and no snapshot has replaced them yet.", flaws.offsets()),
+                "Keep the node running: it still votes, and its next start may fail. Check its disk and the free space. If it \
+                 logs `cannot read metadata log`, replace it while a majority of the other voters runs.",
             ));
         } else if is_visible {
             damaged.add(format_args!("{} at the offsets {}", log.name(), flaws.offsets()));

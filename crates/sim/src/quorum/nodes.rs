@@ -366,7 +366,9 @@ impl Quorum {
     ) -> Result<Option<SnapshotId>, Violation> {
         let Some(node) = self.nodes.get_mut(&id).filter(|node| node.core.is_some()) else { return Ok(None) };
         let kept = node.disk.live();
-        let wanted = self.random.between(kept.log.start(), node.committed.max(kept.log.start()));
+        let is_damaged = node.core.as_ref().is_some_and(|core| core.damage_end().is_some());
+        let lowest = if is_damaged { node.committed } else { kept.log.start() };
+        let wanted = self.random.between(lowest, node.committed.max(lowest));
         let end_offset = match self.settings.mutant {
             Some(Mutant::SnapshotOfUncommitted) => kept.log.end(),
             Some(_) | None => kept.boundary_at_most(wanted),

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::mutants::Mutant;
-use super::nodes::{Answered, Quorum, REQUEST_TIMEOUT_MS, Settings};
+use super::nodes::{Answered, Node, Quorum, REQUEST_TIMEOUT_MS, Settings};
 use super::storage::DiskState;
 use crate::network::LinkQuality;
 use crate::random::Random;
@@ -44,6 +44,8 @@ struct Plan {
     resignations: u64,
     /// Losses of fsynced writes, on one node at a time.
     damages: u64,
+    /// Unreadable records that a reader finds in a log.
+    holes: u64,
 }
 
 impl Plan {
@@ -71,6 +73,7 @@ impl Plan {
             wipes: of(&[0, 0, 2]),
             resignations: of(&[0, 0, 1]),
             damages: 0,
+            holes: 0,
         };
         let settings = Settings {
             crash_in_step: per_million(of(&[0, 100, 2_000, 10_000])),
@@ -84,7 +87,8 @@ impl Plan {
         let plan = if settings.fixed { Self { voter_changes: 0, wipes: 0, ..plan } } else { plan };
         // A damaged node relies on the voter set that it has kept, and on other voters.
         let is_stable = plan.voter_changes == 0 && plan.wipes == 0 && plan.voters > 1;
-        (Self { damages: if is_stable { of(&[0, 3, 8]) } else { 0 }, ..plan }, settings)
+        let damages = if is_stable { of(&[0, 3, 8]) } else { 0 };
+        (Self { damages, holes: of(&[0, 0, 3]), ..plan }, settings)
     }
 }
 
@@ -174,9 +178,17 @@ impl Run {
         let Some(id) = self.random.pick(&ids).copied() else { return Ok(()) };
         let now_ms = self.quorum.now_ms();
         // Appends, restarts and the end of a network partition are always possible.
-        let damages = self.plan.damages;
+        let Plan { damages, holes, .. } = self.plan;
         let mut choice = self.random.below(
-            20 + crashes + cuts + freezes + snapshots + voter_changes + wipes + resignations + damages,
+            20 + crashes
+                + cuts
+                + freezes
+                + snapshots
+                + voter_changes
+                + wipes
+                + resignations
+                + damages
+                + holes,
         );
         let mut is = |share: u64| {
             let chosen = choice < share;
@@ -213,6 +225,8 @@ impl Run {
             Ok(())
         } else if is(damages) {
             self.damage(id, trace)
+        } else if is(holes) {
+            self.find_hole(id, trace)
         } else {
             self.resign(id, trace)
         }
@@ -309,6 +323,24 @@ impl Run {
         self.quorum.start(damaged, trace)
     }
 
+    /// Damages a committed record, which the node's next snapshot replaces.
+    fn find_hole(&mut self, id: NodeId, trace: &mut Trace) -> Result<(), Violation> {
+        let Some(node) = self.quorum.nodes.get(&id) else { return Ok(()) };
+        let end = self.random.between(0, node.committed);
+        self.quorum.report_damage(id, end, trace)
+    }
+
+    /// Saves snapshots on the nodes with damage, as their listeners do.
+    fn replace_holes(&mut self, trace: &mut Trace) -> Result<(), Violation> {
+        let ids: Vec<NodeId> = self.quorum.nodes.keys().copied().collect();
+        for id in ids {
+            if self.quorum.nodes.get(&id).is_some_and(has_hole) {
+                self.quorum.save_snapshot(id, trace)?;
+            }
+        }
+        Ok(())
+    }
+
     fn resign(&mut self, id: NodeId, trace: &mut Trace) -> Result<(), Violation> {
         let Some(node) = self.quorum.nodes.get(&id).filter(|node| node.core.is_some()) else { return Ok(()) };
         let epoch = node.leadership.epoch;
@@ -356,6 +388,7 @@ impl Run {
                 if self.quorum.history.committed() <= before || self.random.chance(200_000) {
                     self.append(trace)?;
                 }
+                self.replace_holes(trace)?;
                 self.ask_for_change(&mut change, trace)?;
             }
             for Answered { token, response } in self.quorum.take_answers() {
@@ -415,6 +448,10 @@ impl Run {
             "{what}: after {RECOVERY_MS_MAX} ms without faults, {before} to {committed} committed, {change:?}, {nodes:?}"
         )
     }
+}
+
+fn has_hole(node: &Node) -> bool {
+    node.core.as_ref().is_some_and(|core| core.damage_end().is_some())
 }
 
 /// Change of the voters in a recovery phase.

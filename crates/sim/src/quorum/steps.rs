@@ -4,9 +4,10 @@ use super::mutants::Mutant;
 use super::nodes::{Node, Planned, Quorum, Requester};
 use crate::runner::Violation;
 use crate::trace::Trace;
-use klamm_base::types::{LeaderEpoch, NodeId};
+use klamm_base::types::{LeaderEpoch, NodeId, Offset};
 use klamm_quorum::ElectionState;
 use klamm_quorum::core::QuorumCore;
+use klamm_quorum::core::disk_faults::DiskReport;
 use klamm_quorum::core::message::{Action, Event, Leadership, Request, RequestError, RoleName};
 
 impl Quorum {
@@ -102,6 +103,22 @@ impl Quorum {
         self.check_state(id)
     }
 
+    /// Tells a node that the records of its log are unreadable up to an offset.
+    pub(super) fn report_damage(
+        &mut self,
+        id: NodeId,
+        end: Offset,
+        trace: &mut Trace,
+    ) -> Result<(), Violation> {
+        let now_ms = self.now_ms();
+        let Some(node) = self.nodes.get_mut(&id) else { return Ok(()) };
+        let Some(core) = &mut node.core else { return Ok(()) };
+        trace.note(now_ms, format_args!("n{id} < damage up to {end}"));
+        let actions = core.report_disk(now_ms + node.skew_ms, DiskReport::LogDamage(Some(end)));
+        self.execute(id, actions, trace)?;
+        self.check_state(id)
+    }
+
     pub(super) fn execute(
         &mut self,
         id: NodeId,
@@ -180,6 +197,11 @@ impl Quorum {
         let Some(node) = self.nodes.get(&id).filter(|node| node.core.is_some()) else { return Ok(()) };
         let (kept, Leadership { epoch, leader, role, .. }) = (node.disk.synced(), &node.leadership);
         let ElectionState { epoch: durable, leader: led_by, voted } = &kept.election;
+        let is_damaged =
+            node.core.as_ref().is_some_and(|core| core.damage_end().is_some() && !core.is_only_voter());
+        if is_damaged && matches!(role, RoleName::Leader | RoleName::Candidate | RoleName::Prospective) {
+            return Err(format!("StatesMatchRoles: n{id} is {role:?} with a damaged log"));
+        }
         let fits = match role {
             RoleName::Leader => *leader == Some(id) && *led_by == Some(id),
             RoleName::Candidate => *voted == Some(node.key()) && led_by.is_none(),

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test")]
 
 mod catch_up;
+mod disk_faults;
 pub(crate) mod script;
 pub(crate) mod world;
 

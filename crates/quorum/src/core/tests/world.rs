@@ -6,6 +6,7 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use crate::control::ControlRecord;
+use crate::core::disk_faults::DiskReport;
 use crate::core::history::LogView;
 use crate::core::message::{
     Action, Batch, Destination, Event, Header, NewRecords, Progress, Request, RequestError, Response,
@@ -180,6 +181,12 @@ impl World {
         let now_ms = self.now_ms;
         let Some(core) = self.nodes.get_mut(&id).and_then(|node| node.core.as_mut()) else { return };
         let actions = core.step(now_ms, event);
+        self.execute(id, actions);
+    }
+
+    pub(in crate::core) fn report_disk(&mut self, id: NodeId, report: DiskReport) {
+        let core = self.nodes.get_mut(&id).and_then(|node| node.core.as_mut()).expect("the node runs");
+        let actions = core.report_disk(self.now_ms, report);
         self.execute(id, actions);
     }
 
