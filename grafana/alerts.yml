@@ -27,7 +27,7 @@ groups:
         # Every kind that has no alert of its own. The severity is that of the series.
         expr: |
           klamm_problems{
-            kind!~"offline_partitions|node_down|under_replicated|under_min_isr|failed_followers",
+            kind!~"offline_partitions|node_down|under_replicated|under_min_isr|failed_followers|unclean_election",
             kind!~"store_failure|lost_synced_writes|write_stall|truncated_records|stray_logs",
             kind!~"certificate_expiring|certificate_expired|acl_dry_run|tiered_storage_failure",
             kind!~"single_point_of_failure|few_voters|few_internal_replicas"
@@ -104,10 +104,13 @@ groups:
           summary: "{{ $value }} registered brokers are fenced"
           runbook_url: docs/operate/runbook.md#kafkafencedbroker
       - alert: KafkaUncleanElection
-        expr: increase(kafka_controller_controllerstats_uncleanleaderelections_total[5m]) > 0
+        # The problem is stored for a day. The counter adds partitions with one replica, and controllers that store nothing.
+        expr: |
+          max by (job, namespace) (klamm_problems{kind="unclean_election"}) > 0
+            or max by (job, namespace) (increase(kafka_controller_controllerstats_uncleanleaderelections_total[5m])) > 0
         labels: { severity: critical }
         annotations:
-          summary: "unclean leader election: acknowledged records may be lost"
+          summary: "unclean leader election: acknowledged records may be lost, and klamm doctor names the partitions"
           runbook_url: docs/operate/runbook.md#kafkauncleanelection
       - alert: KafkaNoQuorum
         expr: kafka_server_raftmetrics_current_leader < 0

@@ -43,6 +43,7 @@ kinds! {
     MissingListener = "missing_listener", WARNING;
     UnderReplicated = "under_replicated", WARNING;
     UnderMinIsr = "under_min_isr", CRITICAL;
+    UncleanElection = "unclean_election", WARNING;
     SinglePointOfFailure = "single_point_of_failure", WARNING;
     FewVoters = "few_voters", WARNING;
     FewInternalReplicas = "few_internal_replicas", WARNING;

@@ -24,6 +24,7 @@ use super::follow::{LeadershipStart, Progress};
 use super::handle::Shared;
 use super::image::Image;
 use super::start::{self, Node};
+use super::unclean_elections;
 use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
 use klamm_base::types::Offset;
@@ -259,8 +260,11 @@ impl ControllerTask {
 
     /// Appends the records of one decision and applies them to the head. If they exceed one batch, they form a
     /// transaction, so that they take effect together (KIP-868).
-    fn append(&mut self, records: Vec<Record>) -> Result<(), ApiError> {
+    fn append(&mut self, mut records: Vec<Record>) -> Result<(), ApiError> {
         let Some(leading) = &mut self.leading else { return Err(self.inactive()) };
+        let elections = unclean_elections::record(&leading.head, &records, self.clock.now_ms());
+        records.extend(elections);
+
         let level = leading.head.metadata_version().unwrap_or(METADATA_VERSION_LATEST);
         if records.len() <= BATCH_RECORDS_MAX || level < TRANSACTIONS_SINCE {
             return records

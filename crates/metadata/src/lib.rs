@@ -7,6 +7,7 @@
 //! - `start`: registration and first records of a node; [`OwnEpoch`]: its broker epoch;
 //! - `follow`: task of every node that applies the committed log and publishes images;
 //! - `active`: task of the active controller;
+//! - [`unclean_elections`]: those of the last day, as stored state;
 //! - [`recover`]: restart of a single node as a cluster of its own;
 //! - [`imported`]: state that a node takes over from Apache Kafka's directories;
 //! - `publisher`: applies images to the logs of this broker; `rollback`: detects an earlier copy of the directory;
@@ -29,6 +30,7 @@ mod rollback;
 pub mod snapshot;
 mod start;
 mod status;
+pub mod unclean_elections;
 
 pub use handle::{Metadata, MetadataOptions};
 pub use image::{ConfigResource, Image, PartitionImage, ResourceType, TopicImage};

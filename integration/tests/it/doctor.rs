@@ -232,3 +232,38 @@ fn an_unclean_election_is_advised_if_the_last_in_sync_replica_has_lost_its_disk(
     has(&shown, &["original data: 3.", &format!("{} --election-type unclean", cluster.node(3).address())]);
     assert_eq!(shown.matches("no leader").count(), 1, "{shown}");
 }
+
+#[test]
+fn an_unclean_election_is_reported_after_a_restart_until_it_is_dismissed() {
+    let layout = Layout { roles: vec!["controller"], ..Layout::one(Kind::Klamm).quick() };
+    let mut cluster = Cluster::start(layout.with_extra_nodes(2, Kind::Klamm, "broker"));
+    let config = [("min.insync.replicas", "1"), ("unclean.leader.election.enable", "true")];
+    cluster.routes().create_topic("t", 1, 2, &config);
+    cluster.terminate(2);
+    cluster.terminate(3);
+    cluster.launch(2);
+    await_problem(&mut cluster, 2, "unclean_election", 1);
+    for id in [1, 2] {
+        cluster.until("the warning in the log", |cluster| {
+            cluster.node(id).log_text().contains("unclean leader election").then_some(())
+        });
+    }
+
+    cluster.terminate(2);
+    cluster.terminate(1);
+    cluster.launch_all(3);
+    cluster.await_brokers();
+    cluster.await_in_sync("t");
+    await_problem(&mut cluster, 1, "unclean_election", 1);
+    await_problem(&mut cluster, 3, "under_replicated", 0);
+    let address = cluster.node(3).address();
+    let shown = doctor(&[&address], 0);
+    has(&shown, &["Warning: Partitions had an unclean leader election", "acknowledged records: t-0."]);
+
+    let advised = shown.split('`').find_map(|part| part.strip_prefix("klamm configs")).expect("a command");
+    let mut dismiss = Command::new(binary());
+    dismiss.args(["configs", "--bootstrap-server", &address]).args(advised.split_whitespace());
+    let output = dismiss.output().expect("klamm can be started");
+    assert!(output.status.success(), "{output:?}");
+    await_problem(&mut cluster, 3, "unclean_election", 0);
+}

@@ -32,6 +32,9 @@ pub const FIRST_BACKUP_ATTEMPT: &str = "klamm.backup.first.attempt.ms";
 /// Internal cluster-wide key with the restores from which the cluster descends.
 pub const LINEAGE: &str = "klamm.backup.lineage";
 
+/// Internal cluster-wide key with the partitions and times of recent unclean elections.
+pub const UNCLEAN_ELECTIONS: &str = "klamm.unclean.elections";
+
 /// Prefix of the internal keys that repeat a cluster-wide default which a restore took from the original's files. Such a
 /// default yields to a node's own file.
 pub const RESTORED: &str = "klamm.restored.";
@@ -51,7 +54,7 @@ pub fn is_restored(cluster: &BTreeMap<String, String>, name: &str) -> bool {
 pub fn is_state(name: &str) -> bool {
     name.starts_with(GRANTED)
         || name.starts_with(RESTORED)
-        || [LAST_BACKUP, FIRST_BACKUP_ATTEMPT, LINEAGE].contains(&name)
+        || [LAST_BACKUP, FIRST_BACKUP_ATTEMPT, LINEAGE, UNCLEAN_ELECTIONS].contains(&name)
 }
 
 /// Keys of keystores and truststores, which change only for one listener (`SslConfigs.RECONFIGURABLE_CONFIGS`).

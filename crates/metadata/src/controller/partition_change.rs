@@ -7,6 +7,7 @@
 //!   ([`only_survivors_remain`]), or if unclean elections are allowed. In these cases the new leader has to recover, and is
 //!   the only member of the ISR. It compares its log with those of the other replicas first, and hands the partition
 //!   over if one of them is longer.
+//! - Among the candidates of such an election, the [most complete](most_complete) one is elected.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +34,7 @@ pub(super) enum Election {
     Preferred,
     /// The present leader; otherwise the first replica that can lead.
     Online,
-    /// Like `Online`; if no replica is complete, any active one.
+    /// Like `Online`; if no replica is complete, the most complete active one.
     Unclean,
 }
 
@@ -262,7 +263,9 @@ impl<'a> Target<'a> {
             return Elected { leader, unclean: false };
         }
         let unclean = || match self.election {
-            Election::Unclean => self.replicas.iter().copied().find(|id| can_lead(*id)),
+            Election::Unclean => {
+                most_complete(self.partition, self.replicas.iter().copied().filter(|id| can_lead(*id)))
+            }
             Election::Preferred | Election::Online => None,
         };
         match self.last_leader(rules).filter(|id| can_lead(*id)).or_else(unclean) {
@@ -311,6 +314,40 @@ impl<'a> Target<'a> {
             record.adding_replicas = Some(self.adding.clone());
         }
     }
+}
+
+/// What the metadata records about the log of a replica outside the ISR, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Completeness {
+    /// It has all committed records.
+    Eligible,
+    /// It had them on its present disk, until an unclean shutdown.
+    WasEligible,
+    /// It may lag, or be on a new disk.
+    Unknown,
+    /// A reassignment is still copying it.
+    BeingAdded,
+}
+
+/// Chooses the leader of an unclean election: the first candidate among those with the best record. Kafka takes the
+/// first of all, which during a reassignment is usually a new replica.
+///
+/// The choice is final if the leader cannot compare the logs, because it runs Apache Kafka or the others do not fetch.
+pub(super) fn most_complete(
+    partition: &PartitionImage,
+    candidates: impl Iterator<Item = NodeId>,
+) -> Option<NodeId> {
+    candidates.min_by_key(|id| {
+        if partition.elr.contains(id) {
+            Completeness::Eligible
+        } else if partition.last_known_elr.contains(id) {
+            Completeness::WasEligible
+        } else if partition.adding_replicas.contains(id) {
+            Completeness::BeingAdded
+        } else {
+            Completeness::Unknown
+        }
+    })
 }
 
 /// True if an unclean election needs no consent: no replica is eligible, the last leader's log is gone, another replica had

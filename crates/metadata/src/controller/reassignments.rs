@@ -3,12 +3,12 @@
 //! First the new replicas are added. Once they are in the ISR, the old ones are removed, in the same record as the
 //! change of the ISR (`Target::change`). Until then the reassignment can be cancelled or replaced.
 
-use super::partition_change::{Rules, Target};
+use super::partition_change::{Rules, Target, most_complete};
 use super::partitions::record_of;
 use super::topics::check_assignment;
 use super::{Context, Decision, Results};
 use crate::command::Reassignment;
-use crate::image::PartitionImage;
+use crate::image::{Image, PartitionImage};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::NodeId;
 use klamm_records::metadata_record::{PartitionChangeRecord, Record};
@@ -53,7 +53,7 @@ fn alter_one(
         }
         None => {
             let place = || format!("{}-{number}", topic.name);
-            cancel(partition, &rules, place)?
+            cancel(image, partition, &rules, place)?
         }
     };
     Ok(record_of(image, topic, *number, target, &rules))
@@ -88,6 +88,7 @@ fn begin<'a>(partition: &'a PartitionImage, replicas: &[NodeId]) -> Target<'a> {
 
 /// Target without the reassignment.
 fn cancel<'a>(
+    image: &Image,
     partition: &'a PartitionImage,
     rules: &Rules,
     place: impl Fn() -> String,
@@ -103,7 +104,9 @@ fn cancel<'a>(
     target.adding.clear();
     let invalid = |text: String| Err(ApiError::with(ErrorCode::InvalidReplicaAssignment, text));
     if target.isr.is_empty() {
-        let Some(first) = target.replicas.first() else {
+        let active = target.replicas.iter().copied().filter(|id| image.can_lead(partition, *id));
+        let best = most_complete(partition, active);
+        let Some(leader) = best.or_else(|| most_complete(partition, target.replicas.iter().copied())) else {
             return invalid("all replicas are being added.".to_owned());
         };
         if !rules.unclean {
@@ -113,7 +116,9 @@ fn cancel<'a>(
                  leader election is disabled."
             ));
         }
-        target.isr.push(*first);
+        target.isr.push(leader);
+        // This is an unclean election, so the leader has to compare the logs.
+        target.recovering |= !partition.elr.contains(&leader);
     }
     Ok(target)
 }

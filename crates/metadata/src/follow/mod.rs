@@ -29,6 +29,7 @@ use super::image::{Delta, Image};
 use super::loader::Loader;
 use super::publisher::{Publisher, broker_config};
 use super::status::count;
+use super::unclean_elections;
 use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
 use klamm_base::error::StorageError;
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
@@ -265,6 +266,9 @@ impl Follow {
         let mut delta = self.loader.take_delta();
         if self.registered != was_registered {
             delta = delta.with_all_topics(&new);
+        }
+        if delta.broker_config() {
+            unclean_elections::log_new(&old, &new, self.clock.now_ms());
         }
         let delta = Arc::new(delta);
         let publication = Publication {

@@ -9,14 +9,17 @@ use klamm_activity::Problem;
 use klamm_activity::problems::{Finding, Kind, Names, Partitions, Replication};
 use klamm_activity::text::{self, sentence};
 use klamm_base::platform;
+use klamm_base::types::datetime::format_iso;
 use klamm_base::types::{
     CLUSTER_METADATA_TOPIC_ID, CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC,
+    TimestampMs,
 };
-use klamm_config::dynamic::{RELEASE_RETENTION, RETENTION_HOLD};
+use klamm_config::dynamic::{RELEASE_RETENTION, RETENTION_HOLD, UNCLEAN_ELECTIONS};
 use klamm_config::listener::host_port;
 use klamm_log::Partition;
 use klamm_metadata::controller::topics::spread_replicas;
 use klamm_metadata::image::{BrokerImage, ConfigResource, Image, TopicImage};
+use klamm_metadata::unclean_elections;
 use klamm_security::acl::{CLUSTER, ResourceType};
 use klamm_security::tls::Validity;
 
@@ -65,6 +68,7 @@ pub fn of_cluster(broker: &BrokerHandles, sees: Sees<'_>) -> Vec<Finding> {
         problems.extend(running.filter_map(|one| listener_names::missing(&image, one.id, &one.endpoints)));
     }
     problems.extend(partitions.failures(&address(image.brokers.values().find(|one| !one.fenced))));
+    problems.extend(unclean_election(&image, broker.clock.now_ms(), sees));
     problems.extend(held_topics(broker, sees));
     // Nobody expects a single broker to survive its own loss.
     if image.brokers.len() > 1 {
@@ -79,6 +83,30 @@ pub(super) fn min_isr(image: &Image, topic: &TopicImage, default: i32) -> usize 
     let own = image.config(&ConfigResource::topic(Arc::clone(&topic.name)));
     let own = own.and_then(|values| values.get("min.insync.replicas")?.trim().parse().ok());
     usize::try_from(own.unwrap_or(default)).unwrap_or(1)
+}
+
+fn unclean_election(image: &Image, now_ms: TimestampMs, sees: Sees<'_>) -> Option<Finding> {
+    let mut elections = unclean_elections::recent(image, now_ms);
+    elections.retain(|election| sees(ResourceType::Topic, &election.topic));
+    let last_ms = elections.first()?.at_ms;
+
+    // Internal topics come last, so that they do not displace the user's own.
+    elections.sort_by_key(|election| election.topic.starts_with('_'));
+    let mut names = Names::default();
+    for election in &elections {
+        names.add(election);
+    }
+
+    let cause = format!(
+        "Partitions had an unclean leader election, the last one at {}, and may have lost acknowledged records: {names}.",
+        format_iso(last_ms)
+    );
+    let fix = format!(
+        "Start their former leaders with their data, which then set aside the records that only they have, and tell the \
+         owners of the topics. This warning ends after a day, or with `klamm configs --alter --entity-type brokers \
+         --entity-default --delete-config {UNCLEAN_ELECTIONS}`."
+    );
+    Some(Kind::UncleanElection.found(cause, &fix).titled("Unclean leader election".to_owned()))
 }
 
 fn held_topics(broker: &BrokerHandles, sees: Sees<'_>) -> Option<Finding> {

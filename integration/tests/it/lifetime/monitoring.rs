@@ -21,8 +21,9 @@ use crate::prometheus::{rules, test_rules};
 
 /// More than the longest delay of a rule.
 const MINUTES: u32 = 17;
-/// Alerts that say nothing about an outage: the machine is shared, groups are dormant, and topics may have one replica.
-const BACKGROUND: &str = "KlammBusy|KafkaConsumerGroupLag|KlammSinglePointOfFailure";
+/// Alerts that say nothing about an outage: the machine is shared, groups are dormant, topics may have one replica, and the
+/// elections after a power loss of all replicas are reported for a day.
+const BACKGROUND: &str = "KlammBusy|KafkaConsumerGroupLag|KlammSinglePointOfFailure|KafkaUncleanElection";
 const STRAYS: &str = "KlammStrayLogs";
 /// After a slow compaction, reclamation pauses for ten times as long. So this alert gets its delay in real time.
 const GARBAGE: &str = "KlammGarbageNotReclaimed";

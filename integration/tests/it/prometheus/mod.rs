@@ -221,7 +221,11 @@ const FIRES: &[(&str, &[(&str, &str)])] = &[
     ),
     (
         "KlammNodeProblem",
-        &[("klamm_problems{kind=\"stuck_group\"}", "1x30"), ("klamm_problems{kind=\"stray_logs\"}", "1x30")],
+        &[
+            ("klamm_problems{kind=\"stuck_group\"}", "1x30"),
+            ("klamm_problems{kind=\"stray_logs\"}", "1x30"),
+            ("klamm_problems{kind=\"unclean_election\"}", "1x30"),
+        ],
     ),
     (
         "KafkaActiveController",
@@ -270,6 +274,15 @@ const FIRES: &[(&str, &[(&str, &str)])] = &[
     (
         "KafkaUncleanElection",
         &[("kafka_controller_controllerstats_uncleanleaderelections_total{instance=\"a\"}", "0x25 1x5")],
+    ),
+    // The election came before the first scrape, and every node reports it.
+    (
+        "KafkaUncleanElection",
+        &[
+            ("kafka_controller_controllerstats_uncleanleaderelections_total{instance=\"a\"}", "1x30"),
+            ("klamm_problems{instance=\"a\",kind=\"unclean_election\"}", "1x30"),
+            ("klamm_problems{instance=\"b\",kind=\"unclean_election\"}", "1x30"),
+        ],
     ),
     ("KafkaNoQuorum", &[("kafka_server_raftmetrics_current_leader{instance=\"a\"}", "-1x30")]),
     ("KafkaQuorumUnstable", &[("kafka_server_raftmetrics_current_epoch{instance=\"a\"}", "1+1x30")]),

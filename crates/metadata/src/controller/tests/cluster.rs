@@ -38,7 +38,7 @@ fn send(model: &mut Model, heartbeat: &Heartbeat) -> HeartbeatReply {
 }
 
 /// Creates a topic `t` whose partition 0 has these replicas.
-fn with_topic(model: &mut Model, replicas: &[NodeId], min_isr: i32) -> Uuid {
+pub(super) fn with_topic(model: &mut Model, replicas: &[NodeId], min_isr: i32) -> Uuid {
     let topic = NewTopic {
         assignments: vec![(0, replicas.to_vec())],
         configs: vec![("min.insync.replicas".to_owned(), Some(min_isr.to_string()))],
@@ -51,12 +51,12 @@ fn with_topic(model: &mut Model, replicas: &[NodeId], min_isr: i32) -> Uuid {
         .topic_id
 }
 
-fn partition(model: &Model) -> PartitionImage {
+pub(super) fn partition(model: &Model) -> PartitionImage {
     model.image.topics.get("t").unwrap().partition(0).unwrap().clone()
 }
 
 /// Requests an ISR as the leader, with the present broker epochs.
-fn alter(model: &mut Model, isr: &[NodeId]) -> Result<(), ErrorCode> {
+pub(super) fn alter(model: &mut Model, isr: &[NodeId]) -> Result<(), ErrorCode> {
     let now = partition(model);
     let epoch = |id: &NodeId| model.image.brokers.get(id).map_or(-1, |broker| broker.epoch);
     let change = IsrChange {
@@ -72,12 +72,17 @@ fn alter(model: &mut Model, isr: &[NodeId]) -> Result<(), ErrorCode> {
     altered.unwrap().remove(0).map(drop).map_err(|error| error.code)
 }
 
-fn fence(model: &mut Model, id: NodeId) {
+pub(super) fn fence(model: &mut Model, id: NodeId) {
     let heartbeat = Heartbeat { want_fence: true, ..beat(model, id) };
     assert!(send(model, &heartbeat).is_fenced);
 }
 
-fn set(model: &mut Model, resource: ConfigResource, key: &str, op: ConfigOp) -> Result<(), ApiError> {
+pub(super) fn set(
+    model: &mut Model,
+    resource: ConfigResource,
+    key: &str,
+    op: ConfigOp,
+) -> Result<(), ApiError> {
     let change = ConfigChange { resource, changes: vec![(key.to_owned(), op)] };
     model.run(|context| configs::alter_incrementally(context, &[change], false)).remove(0)
 }
@@ -87,7 +92,7 @@ fn upgrade(model: &mut Model, name: &str, level: i16) -> Result<(), ApiError> {
     model.run(|context| features::update(context, &[update], 1, false))
 }
 
-fn run_until(model: &mut Model, end_ms: i64) {
+pub(super) fn run_until(model: &mut Model, end_ms: i64) {
     while let Some(due_ms) = next_deadline_ms(&model.image, &model.soft).filter(|due_ms| *due_ms <= end_ms) {
         model.now_ms = model.now_ms.max(due_ms);
         model.run(tick);
@@ -633,7 +638,7 @@ fn an_unregistered_broker_loses_its_leaderships() {
 }
 
 /// Starts a broker after an unclean shutdown, with its disk or a new one.
-fn start_unclean(model: &mut Model, id: NodeId, has_disk: bool) {
+pub(super) fn start_unclean(model: &mut Model, id: NodeId, has_disk: bool) {
     model.now_ms += SESSION_MS + 1;
     let mut registration = registration(id, 2);
     if !has_disk {
@@ -643,7 +648,7 @@ fn start_unclean(model: &mut Model, id: NodeId, has_disk: bool) {
     unfence(model, id);
 }
 
-fn unfence(model: &mut Model, id: NodeId) {
+pub(super) fn unfence(model: &mut Model, id: NodeId) {
     let heartbeat = beat(model, id);
     assert!(!send(model, &heartbeat).is_fenced);
 }
@@ -681,7 +686,7 @@ fn survivors_recover_once_all_are_back_and_the_last_leader_has_a_new_disk() {
                 assert_eq!(partition(&model).leader, -1, "{order:?} before {id}");
                 start_unclean(&mut model, id, id != 3);
             }
-            assert_eq!(partition(&model).awaits_recovery(1), has_elr, "{order:?}: {:?}", partition(&model));
+            assert_eq!(partition(&model).awaits_recovery(2), has_elr, "{order:?}: {:?}", partition(&model));
         }
     }
 }
@@ -701,7 +706,7 @@ fn survivors_need_consent_if_only_the_last_leader_had_to_have_a_record() {
         }
         assert_eq!(
             partition(&model).leader,
-            if min_isr == 1 { -1 } else { 1 },
+            if min_isr == 1 { -1 } else { 2 },
             "{min_isr} {is_unregistered}"
         );
     }

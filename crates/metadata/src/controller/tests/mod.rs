@@ -4,6 +4,7 @@ mod cluster;
 mod default_replicas;
 mod model;
 mod replica_model;
+mod unclean;
 
 use uuid::Uuid;
 
