@@ -94,5 +94,5 @@ pub use types::{
     Acks, ActiveProducer, AppendError, Appended, FoundOffset, Isolation, OffsetQuery, Offsets, Origin, Read,
     ReadUpTo, Source,
 };
-pub use verification::{TransactionalBatch, Verification};
+pub use verification::{GuardNumber, TransactionalBatch, Verification, Verifications};
 pub use watch::Watch;

@@ -334,8 +334,7 @@ impl Partition {
     ///
     /// # Errors
     /// Those of [`Self::append`]; `NOT_ENOUGH_REPLICAS` when `acks` is all and fewer than
-    /// `min.insync.replicas` are in sync; `INVALID_TXN_STATE` when the transaction has ended since the
-    /// verification.
+    /// `min.insync.replicas` are in sync, and when the transaction may have ended since the verification.
     pub fn append_with(
         self: &Arc<Self>,
         batch: Bytes,

@@ -3,7 +3,11 @@
 //! The first batch of a transaction may be appended only when the coordinator has added the partition to the
 //! transaction. Otherwise nobody would ever end the transaction there. A marker may arrive between the
 //! coordinator's response and the append. So a guard is created before the request to the coordinator, and
-//! removed when the transaction begins or ends (Kafka's `VerificationStateEntry`).
+//! removed when the transaction begins or ends (Kafka's `VerificationStateEntry`). The group coordinator
+//! guards transactional offsets in the same way.
+//!
+//! A missing guard does not prove that the transaction has ended: the marker may repeat an earlier one, or
+//! the state was replaced. Only the transaction coordinator knows, so the client gets a retriable error.
 //!
 //! Batches that wait for a response are kept in order: while there are any, later batches of the same
 //! producer wait too, even if the transaction has begun meanwhile.
@@ -16,10 +20,10 @@ use super::types::AppendError;
 use klamm_base::types::{ProducerEpoch, ProducerId, TimestampMs};
 
 /// Id of a guard.
-pub(crate) type GuardNumber = u64;
+pub type GuardNumber = u64;
 
 /// Batch that may have to wait for the coordinator.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionalBatch {
     pub producer_id: ProducerId,
     pub producer_epoch: ProducerEpoch,
@@ -110,7 +114,13 @@ impl Verifications {
         guard.is_some() && self.guards.get(&id).map(|known| known.number) == guard
     }
 
-    fn start(&mut self, batch: TransactionalBatch, now_ms: TimestampMs) -> GuardNumber {
+    /// Returns the number that [`Self::start`] will return for this producer.
+    pub fn number_for(&self, id: ProducerId) -> GuardNumber {
+        self.guards.get(&id).map_or(self.next_number + 1, |guard| guard.number)
+    }
+
+    /// Guards the producer's next transaction. All requests that wait for it share one guard.
+    pub fn start(&mut self, batch: TransactionalBatch, now_ms: TimestampMs) -> GuardNumber {
         let TransactionalBatch { producer_id, producer_epoch, base_sequence, supports_epoch_bump } = batch;
         let guard = self.guards.entry(producer_id).or_insert_with(|| {
             self.next_number += 1;
@@ -139,6 +149,11 @@ impl Verifications {
         if !is_next {
             self.guards.remove(&id);
         }
+    }
+
+    /// Removes all guards, because batches and markers were skipped. Their numbers are not used again.
+    pub(crate) fn clear_guards(&mut self) {
+        self.guards.clear();
     }
 
     fn has_waiting(&self, id: ProducerId) -> bool {

@@ -162,7 +162,8 @@ impl GroupCore {
                 decision.extend(self.deletion(now_ms, group));
             }
         }
-        decision.events.extend(self.transactional.forget(now_ms, self.settings.producer_id_expiration_ms));
+        let expiration_ms = self.settings.producer_id_expiration_ms;
+        decision.events.push(Event::Transaction(TransactionEvent::Expired { now_ms, expiration_ms }));
         decision.timers.push(self.next_expiration(now_ms));
         decision
     }

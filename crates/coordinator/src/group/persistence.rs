@@ -1,5 +1,7 @@
 //! Writes and loads the records of groups, and the view with the last value of every key.
 
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
 
 use super::coordinator::GroupContext;
@@ -20,7 +22,9 @@ impl Persistent for GroupCore {
     type LogTracker = ();
 
     fn empty(context: &GroupContext) -> Self {
-        Self::new(context.settings.clone(), context.cluster.load_full())
+        let mut core = Self::new(context.settings.clone(), context.cluster.load_full());
+        core.transactional.load_id = context.loads.fetch_add(1, Ordering::Relaxed);
+        core
     }
 
     fn note(context: &GroupContext, now_ms: TimestampMs, note: Note) {
@@ -30,7 +34,7 @@ impl Persistent for GroupCore {
     fn is_written(event: &Event) -> bool {
         match event {
             Event::Record(_) => true,
-            Event::Transaction(event) => !matches!(event, TransactionEvent::Forgotten(_)),
+            Event::Transaction(event) => !matches!(event, TransactionEvent::Guarded { .. } | TransactionEvent::Expired { .. }),
             Event::Group(_) | Event::Cluster(_) => false,
         }
     }
@@ -58,7 +62,7 @@ impl Persistent for GroupCore {
                 TransactionEvent::Ended { marker, .. } => {
                     writer.marker(marker, |ops| view.put_transactional(ops, event))
                 }
-                TransactionEvent::Forgotten(_) => Ok(()),
+                TransactionEvent::Guarded { .. } | TransactionEvent::Expired { .. } => Ok(()),
             },
             Event::Group(_) | Event::Cluster(_) => Ok(()),
         }
@@ -112,8 +116,7 @@ impl Persistent for GroupCore {
     }
 
     fn loaded(&mut self, partition: &Partition) {
-        let log_end = u64::try_from(partition.offsets().log_end).unwrap_or_default();
-        self.transactional.load_producers(&partition.producers(), log_end);
+        self.transactional.load_producers(&partition.producers());
     }
 }
 
@@ -170,7 +173,7 @@ impl View {
                     view.delete(&self.pending_key(marker.producer_id, key));
                 }
             }
-            TransactionEvent::Forgotten(_) => {}
+            TransactionEvent::Guarded { .. } | TransactionEvent::Expired { .. } => {}
         }
         Ok(())
     }

@@ -3,8 +3,8 @@
 //!
 //! This core is the only writer of its partition of `__consumer_offsets`. So it knows which producers have an open
 //! transaction there, and decides alone if one may begin or end. The first offset commit of a transaction must be
-//! verified with the transaction coordinator. A marker may arrive between the verification and the commit; the caller
-//! therefore returns the marker count from before the verification.
+//! verified with the transaction coordinator. A marker or a reload may come between the verification and the commit.
+//! Both remove the commit's guard, as they do for a batch of a partition: see [`Verifications`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use super::offsets::{CommitOffsets, CommittedOffset, DeletedTopic, FetchedTopic,
 use crate::{Decision, RecordError};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{ProducerEpoch, ProducerId, TimestampMs};
-use klamm_log::{ActiveProducer, Marker};
+use klamm_log::{ActiveProducer, GuardNumber, Marker, TransactionalBatch, Verifications};
 use klamm_protocol::wire::{EncodeError, take};
 
 /// TxnOffsetCommit request, for partitions that exist.
@@ -29,8 +29,8 @@ pub struct CommitTransactionalOffsets {
     pub supports_epoch_bump: bool,
     /// True if the client knows GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH; others get ILLEGAL_GENERATION.
     pub reports_epochs: bool,
-    /// Marker count from [`TransactionalCommit::AskCoordinator`], once the coordinator has verified the transaction.
-    pub verified_at: Option<u64>,
+    /// Guard from [`TransactionalCommit::AskCoordinator`], once the coordinator has verified the transaction.
+    pub guard: Option<CommitGuard>,
     pub offsets: CommitOffsets,
 }
 
@@ -38,8 +38,16 @@ pub struct CommitTransactionalOffsets {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransactionalCommit {
     Done(Vec<TopicOutcome>),
-    /// The transaction coordinator must verify the transaction. The request is then repeated with this marker count.
-    AskCoordinator(u64),
+    /// The transaction coordinator must verify the transaction. The request is then repeated with this guard.
+    AskCoordinator(CommitGuard),
+}
+
+/// Guard of the first offset commit of a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CommitGuard {
+    /// Every loaded state numbers its guards from the start.
+    pub(super) load_id: u64,
+    pub(super) number: GuardNumber,
 }
 
 /// Key of a committed offset.
@@ -96,8 +104,10 @@ pub enum TransactionEvent {
     /// A transaction ended: its marker, the committed offsets, and all offsets that are no longer pending. Written to
     /// the log.
     Ended { marker: Marker, committed: Vec<(OffsetKey, CommittedOffset)>, decided: Vec<OffsetKey> },
-    /// Inactive producers were removed. Not written.
-    Forgotten(Vec<ProducerId>),
+    /// A transaction is about to be verified. Not written.
+    Guarded { batch: TransactionalBatch, now_ms: TimestampMs },
+    /// Producers and guards that were inactive for this long are removed. Not written.
+    Expired { now_ms: TimestampMs, expiration_ms: i64 },
 }
 
 /// Producer that committed transactional offsets to this partition.
@@ -106,8 +116,6 @@ struct Producer {
     epoch: ProducerEpoch,
     coordinator_epoch: i32,
     in_transaction: bool,
-    /// Marker count at the last marker of this producer.
-    last_marker: u64,
     seen_ms: TimestampMs,
 }
 
@@ -118,20 +126,19 @@ pub struct TransactionalOffsets {
     by_producer: BTreeMap<ProducerId, BTreeSet<OffsetKey>>,
     producers: BTreeMap<ProducerId, Producer>,
     next_number: u64,
-    markers: u64,
+    verifications: Verifications,
+    /// Differs from that of every earlier state of the partition on this broker.
+    pub(super) load_id: u64,
 }
 
 impl TransactionalOffsets {
-    /// Loads the partition's producer state. The marker count continues from the log end offset, which is higher than
-    /// any count from before the load.
-    pub(super) fn load_producers(&mut self, producers: &[ActiveProducer], log_end: u64) {
-        self.markers = log_end;
+    /// Loads the partition's producer state.
+    pub(super) fn load_producers(&mut self, producers: &[ActiveProducer]) {
         let loaded = |known: &ActiveProducer| {
             let producer = Producer {
                 epoch: known.producer_epoch,
                 coordinator_epoch: known.coordinator_epoch,
                 in_transaction: known.current_transaction_start_offset >= 0,
-                last_marker: log_end,
                 seen_ms: known.last_timestamp,
             };
             (known.producer_id, producer)
@@ -210,16 +217,6 @@ impl TransactionalOffsets {
         }
     }
 
-    /// Removes producers that were inactive for this long.
-    pub(super) fn forget(&self, now_ms: TimestampMs, expiration_ms: i64) -> Option<Event> {
-        let silent = |producer: &Producer| {
-            !producer.in_transaction && now_ms.saturating_sub(producer.seen_ms) >= expiration_ms
-        };
-        let silent = self.producers.iter().filter(|(_, producer)| silent(producer));
-        let silent: Vec<_> = silent.map(|(producer_id, _)| *producer_id).collect();
-        (!silent.is_empty()).then_some(Event::Transaction(TransactionEvent::Forgotten(silent)))
-    }
-
     fn check_commit(&self, request: &CommitTransactionalOffsets) -> Result<Verified, ErrorCode> {
         let known = self.producers.get(&request.producer_id);
         let epoch = request.producer_epoch;
@@ -229,13 +226,32 @@ impl TransactionalOffsets {
         if known.is_some_and(|known| known.in_transaction && known.epoch == epoch) {
             return Ok(Verified::Yes);
         }
-        let Some(markers) = request.verified_at else { return Ok(Verified::Not) };
-        // With a new epoch per transaction, the marker of the previous transaction has the epoch of this one.
-        let is_next = |known: &Producer| request.supports_epoch_bump && known.epoch == epoch;
-        if known.is_some_and(|known| known.last_marker > markers && !is_next(known)) {
-            return Err(ErrorCode::InvalidTxnState);
+
+        let Some(guard) = request.guard else { return Ok(Verified::Not) };
+        if guard.load_id == self.load_id && self.verifications.allows(request.producer_id, Some(guard.number)) {
+            Ok(Verified::Yes)
+        } else {
+            // Clients retry after this code without looking for another coordinator.
+            Err(ErrorCode::CoordinatorLoadInProgress)
         }
-        Ok(Verified::Yes)
+    }
+
+    /// Guards the transaction of a commit, and tells the caller to have it verified.
+    fn start_verification(
+        &self,
+        now_ms: TimestampMs,
+        request: &CommitTransactionalOffsets,
+    ) -> Decision<GroupCore, Result<TransactionalCommit, ErrorCode>> {
+        let batch = TransactionalBatch {
+            producer_id: request.producer_id,
+            producer_epoch: request.producer_epoch,
+            base_sequence: -1,
+            supports_epoch_bump: request.supports_epoch_bump,
+        };
+        let events = vec![Event::Transaction(TransactionEvent::Guarded { batch, now_ms })];
+        let guard = CommitGuard { load_id: self.load_id, number: self.verifications.number_for(request.producer_id) };
+
+        Decision { events, ..Decision::default() }.with_answer(Ok(TransactionalCommit::AskCoordinator(guard)))
     }
 
     fn check_marker(&self, marker: &Marker) -> Result<(), ErrorCode> {
@@ -259,12 +275,12 @@ impl TransactionalOffsets {
                     epoch: *producer_epoch,
                     coordinator_epoch: -1,
                     in_transaction: true,
-                    last_marker: 0,
                     seen_ms,
                 });
                 producer.epoch = *producer_epoch;
                 producer.in_transaction = true;
                 producer.seen_ms = producer.seen_ms.max(seen_ms);
+                self.verifications.appended(*producer_id, *producer_epoch, false);
                 self.load(*producer_id, key.clone(), pending.clone());
             }
             TransactionEvent::Superseded { producer_id, key, .. } => {
@@ -275,12 +291,11 @@ impl TransactionalOffsets {
             }
             TransactionEvent::Dropped { producer_id, key } => self.remove(*producer_id, key),
             TransactionEvent::Ended { marker, decided, .. } => {
-                self.markers += 1;
+                self.verifications.appended(marker.producer_id, marker.producer_epoch, true);
                 let producer = Producer {
                     epoch: marker.producer_epoch,
                     coordinator_epoch: marker.coordinator_epoch,
                     in_transaction: false,
-                    last_marker: self.markers,
                     seen_ms: self.producers.get(&marker.producer_id).map_or(0, |known| known.seen_ms),
                 };
                 self.producers.insert(marker.producer_id, producer);
@@ -288,10 +303,14 @@ impl TransactionalOffsets {
                     self.remove(marker.producer_id, key);
                 }
             }
-            TransactionEvent::Forgotten(producers) => {
-                for producer_id in producers {
-                    self.producers.remove(producer_id);
-                }
+            TransactionEvent::Guarded { batch, now_ms } => {
+                self.verifications.start(*batch, *now_ms);
+            }
+            TransactionEvent::Expired { now_ms, expiration_ms } => {
+                self.producers.retain(|_, producer| {
+                    producer.in_transaction || now_ms.saturating_sub(producer.seen_ms) < *expiration_ms
+                });
+                self.verifications.expire(*now_ms, *expiration_ms);
             }
         }
     }
@@ -342,9 +361,7 @@ impl GroupCore {
     ) -> Decision<Self, Result<TransactionalCommit, ErrorCode>> {
         match self.transactional.check_commit(&request) {
             Ok(Verified::Yes) => {}
-            Ok(Verified::Not) => {
-                return Decision::answer(Ok(TransactionalCommit::AskCoordinator(self.transactional.markers)));
-            }
+            Ok(Verified::Not) => return self.transactional.start_verification(now_ms, &request),
             Err(code) => return Decision::answer(Err(code)),
         }
         let (producer_id, producer_epoch) = (request.producer_id, request.producer_epoch);

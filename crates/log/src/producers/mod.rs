@@ -180,8 +180,9 @@ impl Producers {
         let known = self.by_id.get(&id);
         let begins = batch.is_transactional() && !self.has_ongoing_transaction(id, epoch);
         if begins && !self.verifications.allows(id, guard) {
-            let message = "Record was not part of an ongoing transaction";
-            return Err(AppendError::with(ErrorCode::InvalidTxnState, message));
+            // All producers retry after this code, as they do if the coordinator is unavailable.
+            let message = "The transaction has to be verified again";
+            return Err(AppendError::with(ErrorCode::NotEnoughReplicas, message));
         }
         if origin == Origin::Client {
             self.check_sequence(id, epoch, first, partition)?;
@@ -451,6 +452,7 @@ impl Producers {
             ops.delete(&Key::Producer { partition, producer_id });
         }
         self.transactions.clear_ongoing();
+        self.verifications.clear_guards();
         for entry in entries.values() {
             let ProducerEntry { producer_id, last_sequence, last_offset, offset_delta, timestamp, .. } =
                 *entry;
@@ -680,8 +682,9 @@ impl Producers {
         rebuilding
     }
 
-    /// Removes all producers. Callers that wait for a coordinator keep waiting.
+    /// Removes all producers. Callers that wait for a coordinator have to ask it again.
     pub fn clear(&mut self) {
+        self.verifications.clear_guards();
         let verifications = std::mem::take(&mut self.verifications);
         *self = Self { verifications, ..Self::default() };
     }

@@ -178,6 +178,7 @@ impl Inner {
         (self.cleaned_to, self.gaps, self.uncommitted_bytes) = (None, copy.gaps, 0);
         swap(&mut self.epochs, &mut copy.epochs);
         swap(&mut self.closed, &mut copy.closed);
+        self.producers.verifications.clear_guards();
         copy.producers.verifications = take(&mut self.producers.verifications);
         swap(&mut self.producers, &mut copy.producers);
         self.reset_high_watermark(self.high_watermark.min(common_end).max(copy.high_watermark));

@@ -1,6 +1,6 @@
 //! Transactions of one partition: visible records, refused batches, and the same after a restart.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use proptest::prelude::*;
 
@@ -172,13 +172,13 @@ async fn a_transaction_needs_the_coordinators_verification() {
         };
         appended.unwrap_err().code
     };
-    assert_eq!(refused(transactional(1, 0, 0, 1), None), ErrorCode::InvalidTxnState);
+    assert_eq!(refused(transactional(1, 0, 0, 1), None), ErrorCode::NotEnoughReplicas);
     let late = verify(&partition, 1, 0, 0, false).unwrap();
     // A marker between the coordinator's response and the append invalidates the response.
     end(&partition, &marker(1, 0, false)).await;
-    assert_eq!(refused(transactional(1, 0, 0, 1), Some(&late)), ErrorCode::InvalidTxnState);
+    assert_eq!(refused(transactional(1, 0, 0, 1), Some(&late)), ErrorCode::NotEnoughReplicas);
     let next = verify(&partition, 1, 0, 0, false).unwrap();
-    assert_eq!(refused(transactional(1, 0, 0, 1), Some(&late)), ErrorCode::InvalidTxnState);
+    assert_eq!(refused(transactional(1, 0, 0, 1), Some(&late)), ErrorCode::NotEnoughReplicas);
     let pending = partition.append_with(
         transactional(1, 0, 0, 1),
         (Origin::Client, Acks::Leader),
@@ -202,6 +202,27 @@ async fn a_transaction_needs_the_coordinators_verification() {
         supports_epoch_bump: false,
     });
     assert_eq!(fenced.err().unwrap().code, ErrorCode::InvalidProducerEpoch);
+}
+
+#[tokio::test]
+async fn a_verification_is_repeated_after_the_producer_state_was_replaced() {
+    let replacements: [fn(&Partition); 2] = [
+        |partition| partition.inner.lock().producers.clear(),
+        |partition| partition.inner.lock().producers.adopt(&HashMap::new(), partition.id(), &mut Ops::new()),
+    ];
+    for replace in replacements {
+        let world = World::new();
+        let partition = world.partition();
+        let outdated = verify(&partition, 1, 0, 0, false).unwrap();
+        replace(&partition);
+
+        let terms = (Origin::Client, Acks::Leader);
+        let appended = partition.append_with(transactional(1, 0, 0, 1), terms, Ops::new(), Some(&outdated));
+        assert_eq!(appended.unwrap_err().code, ErrorCode::NotEnoughReplicas);
+
+        drop(outdated);
+        assert_eq!(write(&partition, 1, 0, 0, 1).await.base_offset, 0);
+    }
 }
 
 #[tokio::test]

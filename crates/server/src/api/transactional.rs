@@ -47,6 +47,10 @@ pub(super) async fn verify(
     partitions: Vec<TopicPartition>,
     supports: Supports,
 ) -> Vec<(TopicPartition, ErrorCode)> {
+    if !supports.epoch_bump() && !broker.verifies_transactions() {
+        return Vec::new();
+    }
+
     let client_version = if supports.epoch_bump() { EPOCH_BUMP_FROM } else { 0 };
     let request =
         TransactionPartitions { transactional_id, producer, partitions: partitions.clone(), client_version };
@@ -67,6 +71,21 @@ fn client_error(code: ErrorCode, supports: Supports) -> ErrorCode {
     match code {
         ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
         ErrorCode::TransactionAbortable if supports == Supports::Nothing => ErrorCode::InvalidTxnState,
+        // The coordinator's broker does not know another partition of the request yet.
+        ErrorCode::OperationNotAttempted => ErrorCode::CoordinatorNotAvailable,
         other => other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_partition_that_the_coordinator_skipped_is_retried() {
+        for supports in [Supports::Nothing, Supports::Abortable, Supports::EpochBump] {
+            let code = client_error(ErrorCode::OperationNotAttempted, supports);
+            assert_eq!(code, ErrorCode::CoordinatorNotAvailable);
+        }
     }
 }

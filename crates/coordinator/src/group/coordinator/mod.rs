@@ -1,6 +1,7 @@
 //! Group coordinator (`GroupCoordinatorService`): requests over all groups, and the groups' view of the cluster.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
@@ -25,6 +26,8 @@ pub struct GroupContext {
     pub settings: Arc<GroupSettings>,
     pub cluster: ArcSwap<ClusterView>,
     pub(super) timelines: Mutex<Timelines>,
+    /// Number of states that were loaded so far.
+    pub(super) loads: AtomicU64,
 }
 
 impl From<GroupSettings> for GroupContext {
@@ -33,6 +36,7 @@ impl From<GroupSettings> for GroupContext {
             settings: Arc::new(settings),
             cluster: ArcSwap::from_pointee(ClusterView::empty()),
             timelines: Mutex::default(),
+            loads: AtomicU64::new(0),
         }
     }
 }

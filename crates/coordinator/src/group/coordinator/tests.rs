@@ -16,6 +16,7 @@ use crate::group::offsets::{
     CommitOffsets, CommittedPartition, CommittedTopic, FetchOffsets, FetchTopic, TopicOutcome,
 };
 use crate::group::settings::GROUP_RECORD_BYTES_MAX;
+use crate::group::transactions::{CommitGuard, CommitTransactionalOffsets, TransactionalCommit};
 use crate::{CoordinatorOptions, CoordinatorTopic, ID_BYTES_MAX};
 use klamm_base::clock::Clock;
 use klamm_base::error::ApiError;
@@ -114,6 +115,46 @@ impl World {
     async fn commit(&self, request: CommitOffsets) -> Result<Vec<TopicOutcome>, ErrorCode> {
         let group_id = request.group_id.clone();
         self.groups().ask(&group_id, |core, now_ms| core.commit_offsets(now_ms, request)).await
+    }
+
+    /// Gives the partition of the group `g` a new leader epoch with the same leader, as a reassignment does.
+    fn bump_leader_epoch(&self) {
+        let index = self.groups().partition_for("g");
+        let log = self.groups().logs.get(TOPIC_ID, index).unwrap();
+        let leader_epoch = log.leader_epoch() + 1;
+        log.set_leader_epoch(leader_epoch);
+
+        let led_partitions = vec![(index, leader_epoch)];
+        self.groups().lead(&CoordinatorTopic { id: TOPIC_ID, partition_count: PARTITIONS, led_partitions });
+    }
+
+    /// Commits an offset of the group `g` for producer 1, which keeps its epoch.
+    async fn commit_in_transaction(
+        &self,
+        offset: i64,
+        guard: Option<CommitGuard>,
+    ) -> Result<TransactionalCommit, ErrorCode> {
+        let request = CommitTransactionalOffsets {
+            producer_id: 1,
+            producer_epoch: 0,
+            supports_epoch_bump: false,
+            reports_epochs: false,
+            guard,
+            offsets: commit_request("g", "t", offset),
+        };
+        self.groups().ask("g", |core, now_ms| core.commit_transactional_offsets(now_ms, request)).await
+    }
+
+    async fn guard(&self) -> CommitGuard {
+        let answer = self.commit_in_transaction(0, None).await;
+        let Ok(TransactionalCommit::AskCoordinator(guard)) = answer else { panic!("{answer:?}") };
+        guard
+    }
+
+    async fn end_transaction(&self, coordinator_epoch: i32) -> Result<(), ErrorCode> {
+        let marker =
+            Marker { producer_id: 1, producer_epoch: 0, coordinator_epoch, is_commit: true, transaction_version: 1 };
+        self.groups().end_transaction(self.groups().partition_for("g"), marker)?.await
     }
 
     async fn delete(&self, group_id: &str) -> Result<(), ErrorCode> {
@@ -441,4 +482,55 @@ async fn offsets_of_a_former_topic_with_the_same_name_are_not_returned() {
     };
     assert_eq!([fetch(7, true).await, fetch(7, false).await], [vec![5], vec![5]]);
     assert_eq!([fetch(8, true).await, fetch(8, false).await], [vec![-1], vec![]]);
+}
+
+#[tokio::test]
+async fn a_transactional_commit_survives_a_reload_before_any_of_its_steps() {
+    // Each of two transactions has three steps: guard, commit and marker.
+    for reload_at in 0..6 {
+        let world = World::new();
+        let mut step = 0;
+        let mut reloads = || {
+            let is_due = step == reload_at;
+            step += 1;
+            if is_due {
+                world.bump_leader_epoch();
+            }
+            is_due
+        };
+
+        for offset in [1, 2] {
+            reloads();
+            let mut guard = world.guard().await;
+
+            if reloads() {
+                // The guard of another request may have the same number.
+                let next = world.guard().await;
+                let refused = world.commit_in_transaction(offset, Some(guard)).await;
+                assert_eq!(refused, Err(ErrorCode::CoordinatorLoadInProgress), "step {reload_at}");
+                guard = next;
+            }
+            let committed = world.commit_in_transaction(offset, Some(guard)).await;
+            assert!(matches!(committed, Ok(TransactionalCommit::Done(_))), "step {reload_at}: {committed:?}");
+
+            reloads();
+            let repeated = world.commit_in_transaction(offset, None).await;
+            assert_eq!(repeated, committed, "step {reload_at}");
+            world.end_transaction(0).await.unwrap();
+            assert_eq!(world.fetch("g", "t").await, offset, "step {reload_at}");
+        }
+    }
+}
+
+/// All requests of an append get its error, and those of a marker are fatal for other clients.
+#[tokio::test]
+async fn a_marker_that_only_the_log_refuses_fails_with_a_retriable_error() {
+    let world = World::new();
+    world.end_transaction(5).await.unwrap();
+
+    // The core forgets the producer, and the log keeps it until its own check.
+    let settings = GroupSettings::default();
+    world.clock.advance(settings.producer_id_expiration_ms + settings.offsets_retention_check_interval_ms);
+    assert_eq!(world.end_transaction(4).await, Err(ErrorCode::NotCoordinator));
+    assert_eq!(world.end_transaction(4).await, Err(ErrorCode::TransactionCoordinatorFenced));
 }

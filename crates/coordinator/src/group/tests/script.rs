@@ -15,7 +15,7 @@ use uuid::Uuid;
 use super::consumer_script::{self, Consumer};
 use super::share_script::{self, ShareConsumer};
 use super::streams_script::{self, StreamsClient};
-use crate::Decision;
+use crate::{Core as _, Decision};
 use crate::group::any_group::{Group, GroupFilter, ListedGroup};
 use crate::group::classic::join::{JoinError, JoinGroup, JoinedGroup, JoinedMember, Protocol};
 use crate::group::classic::leave::{LeaveGroup, LeavingMember, LeftMember};
@@ -31,7 +31,7 @@ use crate::group::offsets::{
 };
 use crate::group::settings::GroupSettings;
 use crate::group::transactions::{
-    CommitTransactionalOffsets, OffsetKey, TransactionEvent, TransactionalCommit,
+    CommitGuard, CommitTransactionalOffsets, OffsetKey, TransactionEvent, TransactionalCommit,
 };
 use crate::tests::script::{Outcome, Request, Scripted, ask, run_all, wait};
 use klamm_base::error::ErrorCode;
@@ -339,7 +339,7 @@ fn show_transaction(event: &TransactionEvent) -> Option<String> {
             let (id, epoch) = (marker.producer_id, marker.producer_epoch);
             format!("marker: {what} of {id}/{epoch} [{}]", committed.join(", "))
         }
-        TransactionEvent::Forgotten(_) => return None,
+        TransactionEvent::Guarded { .. } | TransactionEvent::Expired { .. } => return None,
     })
 }
 
@@ -435,18 +435,33 @@ fn parse_transactional_commit(commit: CommitOffsets, keys: &Keys<'_>) -> CommitT
         producer_id: keys.number("pid", 1),
         producer_epoch: keys.number("pepoch", 0),
         supports_epoch_bump: keys.text("bumps", "true") == "true",
-        verified_at: keys.0.get("verified").and_then(|text| text.parse().ok()),
+        guard: keys.0.contains_key("guard").then(|| CommitGuard { load_id: 0, number: keys.number("guard", 0) }),
         reports_epochs: keys.text("epochs", "true") == "true",
         offsets: CommitOffsets { generation_id, member_id, ..commit },
     }
 }
 
+/// Decides both passes of a commit whose transaction the coordinator verifies at once.
+fn commit_verified(
+    core: &GroupCore,
+    now_ms: i64,
+    request: CommitTransactionalOffsets,
+) -> Decision<GroupCore, Result<TransactionalCommit, ErrorCode>> {
+    let (mut decision, answer) = core.commit_transactional_offsets(now_ms, request.clone()).split();
+    let Ok(TransactionalCommit::AskCoordinator(guard)) = answer else { return decision.with_answer(answer) };
+
+    let mut guarded = core.clone();
+    decision.events.iter().for_each(|event| guarded.replay(event));
+    let request = CommitTransactionalOffsets { guard: Some(guard), ..request };
+    let (second, answer) = guarded.commit_transactional_offsets(now_ms, request).split();
+    decision.extend(second);
+    decision.with_answer(answer)
+}
+
 fn show_transactional_commit(committed: Result<TransactionalCommit, ErrorCode>) -> String {
     match committed {
         Ok(TransactionalCommit::Done(outcomes)) => show_outcomes(&outcomes),
-        Ok(TransactionalCommit::AskCoordinator(markers)) => {
-            format!("asks the coordinator, after {markers} markers")
-        }
+        Ok(TransactionalCommit::AskCoordinator(guard)) => format!("asks the coordinator with guard {}", guard.number),
         Err(code) => show_code(Some(code)),
     }
 }
@@ -613,8 +628,9 @@ impl Scripted for GroupCore {
             "txn-commit" => {
                 let commit = parse_commit(memory, caller, &keys);
                 let request = parse_transactional_commit(commit, &keys);
-                let decide = |core: &Self, now_ms| core.commit_transactional_offsets(now_ms, request);
-                ask(decide, |_, _, committed| show_transactional_commit(committed))
+                let is_verified = keys.0.contains_key("verified");
+                let decide = if is_verified { commit_verified } else { Self::commit_transactional_offsets };
+                ask(move |core: &Self, now_ms| decide(core, now_ms, request), |_, _, committed| show_transactional_commit(committed))
             }
             "end-txn" => {
                 let marker = parse_marker(words, &keys);

@@ -75,7 +75,7 @@ async fn commit(
         producer_epoch: producer.epoch,
         supports_epoch_bump: supports.epoch_bump(),
         reports_epochs: version >= TOPIC_IDS_FROM,
-        verified_at: None,
+        guard: None,
         offsets: CommitOffsets {
             group_id: text::shared(&request.group_id),
             generation_id: request.generation_id_or_member_epoch,
@@ -86,32 +86,40 @@ async fn commit(
             topics,
         },
     };
-    let broker = &context.broker;
-    if !broker.verifies_transactions() && !supports.epoch_bump() {
-        commit.verified_at = Some(u64::MAX);
-    }
+
+    // The second pass has a guard, so it ends with an outcome or an error.
     loop {
-        let again = commit.clone();
-        let decide = |core: &GroupCore, now_ms| core.commit_transactional_offsets(now_ms, again);
-        let answer = broker.groups.ask(&request.group_id, decide).await;
+        let attempt = commit.clone();
+        let decide = |core: &GroupCore, now_ms| core.commit_transactional_offsets(now_ms, attempt);
+        let answer = context.broker.groups.ask(&request.group_id, decide).await;
         match answer.map_err(|code| context.to_member(code))? {
             TransactionalCommit::Done(outcomes) => return Ok(outcomes),
-            TransactionalCommit::AskCoordinator(number) if commit.verified_at.is_none() => {
-                let partition = broker.groups.partition_for(&request.group_id);
-                let partitions = vec![TopicPartition { topic: CONSUMER_OFFSETS_TOPIC.into(), partition }];
-                let id = text::shared(&request.transactional_id);
-                let refused = transactional::verify(broker, id, producer, partitions, supports).await;
-                match refused.first() {
-                    None => commit.verified_at = Some(number),
-                    // Not all clients retry after this code (`CoordinatorOperationExceptionHelper`).
-                    Some((_, ErrorCode::NetworkException)) => {
-                        return Err(ErrorCode::CoordinatorLoadInProgress);
-                    }
-                    Some((_, code)) => return Err(*code),
-                }
+            TransactionalCommit::AskCoordinator(guard) => {
+                verify(context, request, producer, supports).await?;
+                commit.guard = Some(guard);
             }
-            TransactionalCommit::AskCoordinator(_) => return Err(ErrorCode::InvalidTxnState),
         }
+    }
+}
+
+/// Asks the transaction coordinator whether the producer may write the group's offsets.
+async fn verify(
+    context: &Context,
+    request: &TxnOffsetCommitRequest,
+    producer: Producer,
+    supports: Supports,
+) -> Result<(), ErrorCode> {
+    let broker = &context.broker;
+    let partition = broker.groups.partition_for(&request.group_id);
+    let partitions = vec![TopicPartition { topic: CONSUMER_OFFSETS_TOPIC.into(), partition }];
+    let transactional_id = text::shared(&request.transactional_id);
+
+    let refused = transactional::verify(broker, transactional_id, producer, partitions, supports).await;
+    match refused.first() {
+        None => Ok(()),
+        // Not all clients retry after this code (`CoordinatorOperationExceptionHelper`).
+        Some((_, ErrorCode::NetworkException)) => Err(ErrorCode::CoordinatorLoadInProgress),
+        Some((_, code)) => Err(*code),
     }
 }
 

@@ -217,9 +217,7 @@ impl<'a> Writer<'a> {
             .map(|(_, _, batch, ..)| batch.key())
             .collect();
         let (broker, mut refused) = (&self.context.broker, HashMap::new());
-        if let Some(id) = transactional_id.filter(|_| !unverified.is_empty())
-            && (self.supports.epoch_bump() || broker.verifies_transactions())
-        {
+        if let Some(id) = transactional_id.filter(|_| !unverified.is_empty()) {
             refused.extend(verify(broker, Arc::clone(id), *producer, unverified, self.supports).await);
         }
         let accepted = waiting.iter().filter(|(_, _, batch, ..)| !refused.contains_key(&batch.key()));
