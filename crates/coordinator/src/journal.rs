@@ -421,7 +421,9 @@ fn client_error(code: ErrorCode) -> ErrorCode {
         ErrorCode::NotLeaderOrFollower | ErrorCode::KafkaStorageError => ErrorCode::NotCoordinator,
         // The log has refused a marker. These codes would be fatal for the other requests of the append, and the
         // reloaded state refuses the marker itself.
-        ErrorCode::InvalidProducerEpoch | ErrorCode::TransactionCoordinatorFenced => ErrorCode::NotCoordinator,
+        ErrorCode::InvalidProducerEpoch | ErrorCode::TransactionCoordinatorFenced => {
+            ErrorCode::NotCoordinator
+        }
         ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge | ErrorCode::InvalidFetchSize => {
             ErrorCode::UnknownServerError
         }

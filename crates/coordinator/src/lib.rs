@@ -467,6 +467,14 @@ impl<C: Persistent> Coordinator<C> {
         }
     }
 
+    /// True if the partition of this id has other replicas, one of which may have taken it over.
+    fn has_followers(&self, id: &str) -> bool {
+        let partition = self.partition_for(id);
+        let log = self.state.lock().partitions.get(&partition).map(|leading| Arc::clone(&leading.log));
+        // A log that does not lead any more has been taken over.
+        log.and_then(|log| log.leading(|leadership, _| leadership.has_followers())).unwrap_or(true)
+    }
+
     fn runtimes(&self) -> Vec<Runtime<C>> {
         self.state.lock().partitions.values().filter_map(|leading| leading.runtime.clone()).collect()
     }

@@ -34,7 +34,9 @@ impl Persistent for GroupCore {
     fn is_written(event: &Event) -> bool {
         match event {
             Event::Record(_) => true,
-            Event::Transaction(event) => !matches!(event, TransactionEvent::Guarded { .. } | TransactionEvent::Expired { .. }),
+            Event::Transaction(event) => {
+                !matches!(event, TransactionEvent::Guarded { .. } | TransactionEvent::Expired { .. })
+            }
             Event::Group(_) | Event::Cluster(_) => false,
         }
     }

@@ -228,7 +228,8 @@ impl TransactionalOffsets {
         }
 
         let Some(guard) = request.guard else { return Ok(Verified::Not) };
-        if guard.load_id == self.load_id && self.verifications.allows(request.producer_id, Some(guard.number)) {
+        if guard.load_id == self.load_id && self.verifications.allows(request.producer_id, Some(guard.number))
+        {
             Ok(Verified::Yes)
         } else {
             // Clients retry after this code without looking for another coordinator.
@@ -249,7 +250,8 @@ impl TransactionalOffsets {
             supports_epoch_bump: request.supports_epoch_bump,
         };
         let events = vec![Event::Transaction(TransactionEvent::Guarded { batch, now_ms })];
-        let guard = CommitGuard { load_id: self.load_id, number: self.verifications.number_for(request.producer_id) };
+        let guard =
+            CommitGuard { load_id: self.load_id, number: self.verifications.number_for(request.producer_id) };
 
         Decision { events, ..Decision::default() }.with_answer(Ok(TransactionalCommit::AskCoordinator(guard)))
     }

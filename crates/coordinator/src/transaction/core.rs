@@ -230,6 +230,12 @@ impl TransactionCore {
         self.transactions.get(transactional_id).cloned()
     }
 
+    /// Returns a record that repeats the state of a transactional id.
+    pub(super) fn repeat_record(&self, transactional_id: Arc<str>) -> Event {
+        let value = self.describe(&transactional_id);
+        Event::Record(Record { transactional_id, value })
+    }
+
     /// Returns the transaction in which the producer may write.
     fn current(&self, request: &TransactionPartitions) -> Result<&Transaction, ErrorCode> {
         let transaction = self.transactions.get(&request.transactional_id);

@@ -22,7 +22,7 @@ pub struct Transaction {
     /// Producer id that follows when the transaction is complete, because the epoch is exhausted; -1 otherwise.
     pub next_producer_id: ProducerId,
     pub producer_epoch: ProducerEpoch,
-    /// Producer epoch before the last bump; -1 if unknown. Not persisted, as in Kafka.
+    /// Producer epoch before the last bump; -1 if the producer that had it must not continue.
     pub last_producer_epoch: ProducerEpoch,
     pub timeout_ms: i32,
     pub state: TransactionState,

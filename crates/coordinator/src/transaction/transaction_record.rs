@@ -2,19 +2,25 @@
 //!
 //! Keys and values start with an i16: the record type in a key, the version in a value. A record without value is a
 //! tombstone.
+//!
+//! Kafka does not store the epoch before the last bump, and so fences a producer that repeats InitProducerId after a
+//! reload. Here it follows from the state of an ended transaction, or is in a tagged field that other readers skip.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 
-use super::state::{NO_EPOCH, Transaction};
+use super::state::{EPOCH_BUMP_FROM, NO_EPOCH, Transaction};
 use crate::RecordError;
-use klamm_base::types::TopicPartition;
+use klamm_base::types::{ProducerEpoch, TopicPartition};
 use klamm_protocol::schema::{Schema as _, prefixed, versioned};
 use klamm_protocol::wire::EncodeError;
 use klamm_records::transaction::TransactionState;
 use klamm_records::transaction::{PartitionsSchema, TRANSACTION_LOG, TransactionLogKey, TransactionLogValue};
+
+/// Tag of the last producer epoch, an i16. Far above those of Kafka, which counts from 0.
+const LAST_EPOCH_TAG: u32 = 10_000;
 
 /// Change of a transactional id.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,7 +66,7 @@ pub fn value(transaction: &Transaction, transaction_version: i16) -> Result<Byte
         ..Default::default()
     });
     let is_empty = transaction.state == TransactionState::Empty;
-    let value = TransactionLogValue {
+    let mut value = TransactionLogValue {
         producer_id: transaction.producer_id,
         previous_producer_id: transaction.previous_producer_id,
         next_producer_id: transaction.next_producer_id,
@@ -73,8 +79,39 @@ pub fn value(transaction: &Transaction, transaction_version: i16) -> Result<Byte
         client_transaction_version: transaction.client_version,
         ..Default::default()
     };
+
     let version = value_version(transaction_version);
+    let has_tags = version >= 1;
+    if has_tags && is_empty && transaction.last_producer_epoch != NO_EPOCH {
+        let epoch = Bytes::copy_from_slice(&transaction.last_producer_epoch.to_be_bytes());
+        value.unknown_tagged_fields.push((LAST_EPOCH_TAG, epoch));
+    }
     prefixed(version, &value, version)
+}
+
+/// Returns the epoch with which a producer may still ask for the current one.
+fn last_producer_epoch(value: &TransactionLogValue, state: TransactionState) -> ProducerEpoch {
+    match state {
+        TransactionState::Empty => {
+            let field = value.unknown_tagged_fields.iter().find(|(tag, _)| *tag == LAST_EPOCH_TAG);
+            field.and_then(|(_, bytes)| bytes.clone().try_get_i16().ok()).unwrap_or(NO_EPOCH)
+        }
+        // A producer that has begun a transaction knows its epoch.
+        TransactionState::Ongoing => NO_EPOCH,
+        TransactionState::PrepareCommit
+        | TransactionState::PrepareAbort
+        | TransactionState::CompleteCommit
+        | TransactionState::CompleteAbort => {
+            if value.client_transaction_version < EPOCH_BUMP_FROM {
+                NO_EPOCH
+            } else if value.producer_epoch > 0 {
+                value.producer_epoch - 1
+            } else {
+                // The end has exhausted the epochs of the previous producer id.
+                ProducerEpoch::MAX - 1
+            }
+        }
+    }
 }
 
 /// Decodes a [`value`] of any version.
@@ -82,6 +119,7 @@ pub fn decode_value(bytes: Bytes) -> Result<Transaction, RecordError> {
     let value: TransactionLogValue = versioned(bytes)?;
     let status = value.transaction_status;
     let state = TransactionState::from_id(status).ok_or(RecordError::TransactionState(status))?;
+    let last_producer_epoch = last_producer_epoch(&value, state);
     let topics = value.transaction_partitions.unwrap_or_default().into_iter();
     let partitions = topics.flat_map(|topic| {
         let name: Arc<str> = topic.topic.into();
@@ -95,7 +133,7 @@ pub fn decode_value(bytes: Bytes) -> Result<Transaction, RecordError> {
         previous_producer_id: value.previous_producer_id,
         next_producer_id: value.next_producer_id,
         producer_epoch: value.producer_epoch,
-        last_producer_epoch: NO_EPOCH,
+        last_producer_epoch,
         timeout_ms: value.transaction_timeout_ms,
         state,
         partitions: partitions.collect(),

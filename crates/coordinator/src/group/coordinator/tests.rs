@@ -152,8 +152,13 @@ impl World {
     }
 
     async fn end_transaction(&self, coordinator_epoch: i32) -> Result<(), ErrorCode> {
-        let marker =
-            Marker { producer_id: 1, producer_epoch: 0, coordinator_epoch, is_commit: true, transaction_version: 1 };
+        let marker = Marker {
+            producer_id: 1,
+            producer_epoch: 0,
+            coordinator_epoch,
+            is_commit: true,
+            transaction_version: 1,
+        };
         self.groups().end_transaction(self.groups().partition_for("g"), marker)?.await
     }
 

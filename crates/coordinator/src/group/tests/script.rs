@@ -15,7 +15,6 @@ use uuid::Uuid;
 use super::consumer_script::{self, Consumer};
 use super::share_script::{self, ShareConsumer};
 use super::streams_script::{self, StreamsClient};
-use crate::{Core as _, Decision};
 use crate::group::any_group::{Group, GroupFilter, ListedGroup};
 use crate::group::classic::join::{JoinError, JoinGroup, JoinedGroup, JoinedMember, Protocol};
 use crate::group::classic::leave::{LeaveGroup, LeavingMember, LeftMember};
@@ -34,6 +33,7 @@ use crate::group::transactions::{
     CommitGuard, CommitTransactionalOffsets, OffsetKey, TransactionEvent, TransactionalCommit,
 };
 use crate::tests::script::{Outcome, Request, Scripted, ask, run_all, wait};
+use crate::{Core as _, Decision};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::CONSUMER_OFFSETS_TOPIC;
 use klamm_log::Marker;
@@ -435,7 +435,10 @@ fn parse_transactional_commit(commit: CommitOffsets, keys: &Keys<'_>) -> CommitT
         producer_id: keys.number("pid", 1),
         producer_epoch: keys.number("pepoch", 0),
         supports_epoch_bump: keys.text("bumps", "true") == "true",
-        guard: keys.0.contains_key("guard").then(|| CommitGuard { load_id: 0, number: keys.number("guard", 0) }),
+        guard: keys
+            .0
+            .contains_key("guard")
+            .then(|| CommitGuard { load_id: 0, number: keys.number("guard", 0) }),
         reports_epochs: keys.text("epochs", "true") == "true",
         offsets: CommitOffsets { generation_id, member_id, ..commit },
     }
@@ -461,7 +464,9 @@ fn commit_verified(
 fn show_transactional_commit(committed: Result<TransactionalCommit, ErrorCode>) -> String {
     match committed {
         Ok(TransactionalCommit::Done(outcomes)) => show_outcomes(&outcomes),
-        Ok(TransactionalCommit::AskCoordinator(guard)) => format!("asks the coordinator with guard {}", guard.number),
+        Ok(TransactionalCommit::AskCoordinator(guard)) => {
+            format!("asks the coordinator with guard {}", guard.number)
+        }
         Err(code) => show_code(Some(code)),
     }
 }
@@ -630,7 +635,10 @@ impl Scripted for GroupCore {
                 let request = parse_transactional_commit(commit, &keys);
                 let is_verified = keys.0.contains_key("verified");
                 let decide = if is_verified { commit_verified } else { Self::commit_transactional_offsets };
-                ask(move |core: &Self, now_ms| decide(core, now_ms, request), |_, _, committed| show_transactional_commit(committed))
+                ask(
+                    move |core: &Self, now_ms| decide(core, now_ms, request),
+                    |_, _, committed| show_transactional_commit(committed),
+                )
             }
             "end-txn" => {
                 let marker = parse_marker(words, &keys);

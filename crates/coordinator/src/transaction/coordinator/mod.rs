@@ -85,6 +85,17 @@ impl RetryWait {
     }
 }
 
+/// True if the error ends a producer or its transaction, and a newer state might not give it.
+fn is_final(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::ProducerFenced
+            | ErrorCode::InvalidProducerIdMapping
+            | ErrorCode::InvalidTxnState
+            | ErrorCode::TransactionAbortable
+    )
+}
+
 impl Coordinator<TransactionCore> {
     /// Sets the finalized level of `transaction.version`.
     pub fn set_version(&self, version: i16) {
@@ -108,6 +119,36 @@ impl Coordinator<TransactionCore> {
         RetryWait { completed, until_ms, retry_ms: settings.retry_ms, clock: self.clock.clone() }
     }
 
+    /// Like [`Self::ask`], but a final refusal waits until a record is committed. A broker that has lost the partition
+    /// without knowing it yet cannot commit, so it refuses nobody on the grounds of its outdated state.
+    async fn ask_confirmed<T, E>(
+        &self,
+        transactional_id: &str,
+        decide: impl FnOnce(&TransactionCore, TimestampMs) -> Decision<TransactionCore, Result<T, E>>
+        + Send
+        + 'static,
+        is_refusal: fn(&Result<T, E>) -> bool,
+    ) -> Result<T, E>
+    where
+        T: Send + 'static,
+        E: From<ErrorCode> + Send + 'static,
+    {
+        if !self.has_followers(transactional_id) {
+            return self.ask(transactional_id, decide).await;
+        }
+
+        let id: Arc<str> = transactional_id.into();
+        self.ask(transactional_id, move |core, now_ms| {
+            let mut decision = decide(core, now_ms);
+            if is_refusal(&decision.answer) {
+                debug_assert!(decision.events.is_empty(), "a refusal changes nothing");
+                decision.events.push(core.repeat_record(id));
+            }
+            decision
+        })
+        .await
+    }
+
     /// Runs a request that returns a producer, again with a new producer id if it needs one.
     async fn producer(
         &self,
@@ -124,7 +165,12 @@ impl Coordinator<TransactionCore> {
         let mut new_id = None;
         loop {
             let decide = decide.clone();
-            match self.ask(transactional_id, move |core, now_ms| decide(core, now_ms, new_id)).await {
+            let answer = self.ask_confirmed(
+                transactional_id,
+                move |core, now_ms| decide(core, now_ms, new_id),
+                |answer| matches!(answer, Err(ProducerError::Code(code)) if is_final(*code)),
+            );
+            match answer.await {
                 Ok(producer) => return Ok(producer),
                 Err(ProducerError::Code(code)) => return Err(code),
                 Err(ProducerError::NeedsProducerId) if new_id.is_some() => {
@@ -162,11 +208,30 @@ impl Coordinator<TransactionCore> {
         loop {
             let add = Arc::clone(&request);
             let decide = move |core: &TransactionCore, now_ms| core.add_partitions(now_ms, &add);
-            let added = self.ask(&request.transactional_id, decide).await;
+            let added = self
+                .ask_confirmed(&request.transactional_id, decide, |added| added.is_err_and(is_final))
+                .await;
             if !retry_wait.should_retry(added.as_ref().err()).await {
                 return added;
             }
         }
+    }
+
+    /// Checks for each partition if it belongs to the transaction.
+    ///
+    /// # Errors
+    /// Kafka's codes, if they concern all partitions.
+    pub async fn verify_partitions(
+        &self,
+        request: TransactionPartitions,
+    ) -> Result<Vec<(TopicPartition, Option<ErrorCode>)>, ErrorCode> {
+        let transactional_id = Arc::clone(&request.transactional_id);
+        let decide = |core: &TransactionCore, _| Decision::answer(core.verify_partitions(request));
+        self.ask_confirmed(&transactional_id, decide, |verified| match verified {
+            Ok(partitions) => partitions.iter().any(|(_, error)| error.is_some_and(is_final)),
+            Err(code) => is_final(*code),
+        })
+        .await
     }
 
     /// EndTxn. Returns when the end is decided; the markers are written afterwards.

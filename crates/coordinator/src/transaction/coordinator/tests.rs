@@ -7,7 +7,7 @@ use crate::transaction::markers::WrittenMarker;
 use crate::{CoordinatorOptions, CoordinatorTopic};
 use klamm_config::TopicConfig;
 use klamm_config::meta_properties::StoreOptions;
-use klamm_log::{LogManager, LogSettings, Marker, OffsetQuery};
+use klamm_log::{LeaderAssignment, LogManager, LogSettings, Marker, OffsetQuery};
 use klamm_records::transaction::TransactionState;
 use klamm_storage::Store;
 use uuid::Uuid;
@@ -98,6 +98,44 @@ impl Life {
         self.coordinator.end(request).await
     }
 
+    /// Leads the partition with a follower that never fetches.
+    fn lead_with_follower(&self, leader_epoch: i32, isr: &[i32]) {
+        let assignment = LeaderAssignment {
+            node_id: 1,
+            leader_epoch,
+            partition_epoch: leader_epoch,
+            replicas: vec![1, 2],
+            isr: isr.to_vec(),
+            ..LeaderAssignment::default()
+        };
+        assert!(self.logs.get(STATE, 0).unwrap().lead(assignment));
+        self.coordinator.lead(&CoordinatorTopic { led_partitions: vec![(0, leader_epoch)], ..all_led(1) });
+    }
+
+    /// Returns the error of a request that does not fit the state of a producer without a transaction.
+    async fn refusal(&self, api: &str, producer: Producer) -> Option<ErrorCode> {
+        let newer = Producer { epoch: producer.epoch + 1, ..producer };
+        let partitions = |transactional_id: &str| TransactionPartitions {
+            transactional_id: transactional_id.into(),
+            producer,
+            partitions: vec![TopicPartition { topic: "orders".into(), partition: 3 }],
+            client_version: 0,
+        };
+        match api {
+            "init" => {
+                let request =
+                    InitProducerId { transactional_id: "p".into(), timeout_ms: 1, expected: Some(newer) };
+                self.coordinator.init(request).await.err()
+            }
+            "add" => self.add(newer).await.err(),
+            "end" => self.commit(producer).await.err(),
+            "verify" => {
+                self.coordinator.verify_partitions(partitions("p")).await.map_or_else(Some, |all| all[0].1)
+            }
+            _ => self.coordinator.verify_partitions(partitions("unknown")).await.err(),
+        }
+    }
+
     async fn wait_for(&self, state: TransactionState) {
         loop {
             let describe =
@@ -185,4 +223,42 @@ async fn added_partitions_do_not_move_transactional_ids() {
     let life = Life::begin(directory.path(), Sink::default());
     life.coordinator.lead(&all_led(60));
     assert_eq!(life.coordinator.partition_for("t"), 0, "only partition at the start");
+}
+
+#[tokio::test]
+async fn only_a_coordinator_that_can_commit_refuses_a_producer() {
+    let refusals = [
+        ("init", ErrorCode::ProducerFenced),
+        ("add", ErrorCode::ProducerFenced),
+        ("end", ErrorCode::InvalidTxnState),
+        ("verify", ErrorCode::TransactionAbortable),
+        ("verify an unknown id", ErrorCode::InvalidProducerIdMapping),
+    ];
+    for (api, code) in refusals {
+        let directory = tempfile::tempdir().unwrap();
+        let life = Life::begin(directory.path(), Sink::default());
+        let producer = life.init().await;
+        let before = life.coordinator.known().await;
+
+        life.lead_with_follower(1, &[1]);
+        assert_eq!(life.refusal(api, producer).await, Some(code), "{api}");
+        assert_eq!(life.coordinator.known().await, before, "{api}");
+
+        // The follower has become the leader, and this broker does not know.
+        life.lead_with_follower(2, &[1, 2]);
+        let log = life.logs.get(STATE, 0).unwrap();
+        let log_end = log.offsets().log_end;
+        let time_out = async {
+            while log.offsets().log_end == log_end {
+                tokio::task::yield_now().await;
+            }
+            life.clock.advance(15_000);
+            std::future::pending().await
+        };
+        let refusal = tokio::select! {
+            refusal = life.refusal(api, producer) => refusal,
+            never = time_out => never,
+        };
+        assert_eq!(refusal, Some(ErrorCode::CoordinatorNotAvailable), "{api}");
+    }
 }

@@ -42,6 +42,7 @@ fn committing(client_version: i16) -> Transaction {
     Transaction {
         state: TransactionState::PrepareCommit,
         producer_epoch: 5,
+        last_producer_epoch: if client_version >= 2 { 4 } else { NO_EPOCH },
         previous_producer_id: 41,
         next_producer_id: 43,
         partitions: BTreeSet::from([orders()]),
@@ -123,6 +124,12 @@ impl World {
 
     fn complete(&mut self, id: i64, epoch: i16) {
         self.ask(|core| core.complete(1_000, &"p".into(), Producer { id, epoch }));
+    }
+
+    /// Replaces the state by what its record holds.
+    fn reload(&mut self) {
+        let loaded = decode_value(value(self.transaction(), 2).unwrap()).unwrap();
+        self.core.transactions.insert("p".into(), loaded);
     }
 
     fn transaction(&self) -> &Transaction {
@@ -210,4 +217,49 @@ fn a_transaction_times_out_after_the_clock_was_set_back() {
         states,
         [TransactionState::Ongoing, TransactionState::Ongoing, TransactionState::PrepareAbort]
     );
+}
+
+#[test]
+fn a_repeated_epoch_bump_gets_the_same_answer_after_a_reload() {
+    for (epoch, bumped) in [(0, (1, 1)), (7, (1, 8)), (LAST, (2, 0))] {
+        let mut world = World::new(2, epoch);
+        let expected = Some(Producer { id: 1, epoch });
+        assert_eq!(world.init(expected, Some(2)), Ok(bumped));
+        world.reload();
+        assert_eq!(world.init(expected, Some(3)), Ok(bumped), "epoch {epoch}");
+    }
+}
+
+#[test]
+fn a_producer_continues_after_its_abort_wherever_the_state_is_reloaded() {
+    for (epoch, bumped) in [(0, (1, 1)), (LAST, (2, 0))] {
+        for reload_at in 0..4 {
+            let mut world = World::new(2, epoch);
+            let expected = Some(Producer { id: 1, epoch });
+            for step in 0..4 {
+                match step {
+                    0 => assert_eq!(world.add(1, epoch), Ok(())),
+                    1 => assert_eq!(
+                        world.init(expected, Some(2)),
+                        Err(ErrorCode::ConcurrentTransactions.into())
+                    ),
+                    2 => world.complete(1, epoch + 1),
+                    _ => assert_eq!(world.init(expected, Some(3)), Ok(bumped), "{epoch}, step {reload_at}"),
+                }
+                if step == reload_at {
+                    world.reload();
+                }
+            }
+            assert_eq!(world.init(expected, Some(3)), Ok(bumped), "{epoch}, step {reload_at}");
+        }
+    }
+}
+
+#[test]
+fn a_replaced_producer_stays_fenced_after_a_reload() {
+    let mut world = World::new(2, 7);
+    assert_eq!(world.init(None, None), Ok((1, 8)));
+    world.reload();
+    let replaced = Some(Producer { id: 1, epoch: 7 });
+    assert_eq!(world.init(replaced, None), Err(ErrorCode::ProducerFenced.into()));
 }

@@ -22,11 +22,12 @@ use crate::transaction::core::{
 use crate::transaction::end::EndTransaction;
 use crate::transaction::markers::{MarkerSink, WrittenMarker};
 use crate::transaction::settings::TransactionSettings;
-use crate::transaction::state::{NO_EPOCH, NO_PRODUCER_ID, Transaction};
+use crate::transaction::state::{EPOCH_BUMP_FROM, NO_EPOCH, NO_PRODUCER_ID, Transaction};
 use crate::transaction::transaction_record::Record;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{ProducerId, TRANSACTION_STATE_TOPIC, TopicPartition};
 use klamm_log::Marker;
+use klamm_records::transaction::TransactionState;
 
 const NO_PRODUCER: Producer = Producer { id: NO_PRODUCER_ID, epoch: NO_EPOCH };
 
@@ -284,11 +285,16 @@ impl Scripted for TransactionCore {
     }
 
     fn lasting(&self) -> String {
-        // The last epoch is not in the records. No request depends on it after a restart.
-        let without =
-            |transaction: &Transaction| Transaction { last_producer_epoch: NO_EPOCH, ..transaction.clone() };
-        let lasting = self.transactions.iter().map(|(id, transaction)| (id, without(transaction)));
-        format!("{:#?}", lasting.collect::<Vec<_>>())
+        // Once a producer has begun a transaction, it needs its last epoch only if the end bumps the epoch again.
+        let mut transactions = self.transactions.clone();
+        for transaction in transactions.values_mut() {
+            let is_bumped = transaction.state != TransactionState::Ongoing
+                && transaction.client_version >= EPOCH_BUMP_FROM;
+            if transaction.state != TransactionState::Empty && !is_bumped {
+                transaction.last_producer_epoch = NO_EPOCH;
+            }
+        }
+        format!("{transactions:#?}")
     }
 
     fn check(&self) {

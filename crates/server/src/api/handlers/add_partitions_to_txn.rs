@@ -17,8 +17,7 @@ use crate::api::context::{Context, Disconnect};
 use crate::api::text;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{TopicPartition, is_internal_topic};
-use klamm_coordinator::Decision;
-use klamm_coordinator::transaction::core::{Producer, TransactionCore, TransactionPartitions};
+use klamm_coordinator::transaction::core::{Producer, TransactionPartitions};
 use klamm_coordinator::transaction::state::EPOCH_BUMP_FROM;
 use klamm_metadata::Image;
 use klamm_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
@@ -138,8 +137,7 @@ impl Transaction {
             client_version: self.client_version,
         };
         if self.verify_only {
-            let verify = |core: &TransactionCore, _| Decision::answer(core.verify_partitions(request));
-            return match context.broker.transactions.ask(&self.transactional_id, verify).await {
+            return match context.broker.transactions.verify_partitions(request).await {
                 Ok(verified) => Errors::Each(verified.into_iter().collect()),
                 Err(code) => Errors::All(Some(code)),
             };

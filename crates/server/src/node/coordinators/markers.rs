@@ -167,9 +167,30 @@ fn results(
             for partition in topic.partitions {
                 let index = partition.partition_index;
                 let key = (marker.producer_id, TopicPartition { topic: Arc::clone(&name), partition: index });
-                results.insert(key, ErrorCode::try_from_code(partition.error_code).map_or(Ok(()), Err));
+                results.insert(key, result(partition.error_code));
             }
         }
     }
     results
+}
+
+fn result(error_code: i16) -> Result<(), ErrorCode> {
+    match ErrorCode::try_from_code(error_code) {
+        None => Ok(()),
+        // The other broker may lag behind. Only the coordinator's own metadata shows that a topic was deleted.
+        Some(ErrorCode::UnknownTopicOrPartition) => Err(ErrorCode::NotLeaderOrFollower),
+        Some(code) => Err(code),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_marker_is_sent_again_if_its_leader_does_not_know_the_partition_yet() {
+        assert_eq!(result(ErrorCode::UnknownTopicOrPartition.code()), Err(ErrorCode::NotLeaderOrFollower));
+        assert_eq!(result(ErrorCode::InvalidProducerEpoch.code()), Err(ErrorCode::InvalidProducerEpoch));
+        assert_eq!(result(0), Ok(()));
+    }
 }

@@ -18,9 +18,8 @@ use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TRANSACTION_STATE_TOPIC, TopicPartition};
 use klamm_client::{ClientError, Outbox};
 use klamm_config::BrokerConfig;
-use klamm_coordinator::Decision;
 use klamm_coordinator::transaction::coordinator::TransactionCoordinator;
-use klamm_coordinator::transaction::core::{TransactionCore, TransactionPartitions};
+use klamm_coordinator::transaction::core::TransactionPartitions;
 use klamm_metadata::{Image, Metadata};
 use klamm_protocol::messages::AddPartitionsToTxnRequest;
 
@@ -87,10 +86,7 @@ impl Verifier {
             let coordinator = self.coordinator(&self.metadata.image(), &request.transactional_id)?;
             if coordinator == self.metadata.node_id() {
                 return if verify_only {
-                    let id = Arc::clone(&request.transactional_id);
-                    let verify =
-                        |core: &TransactionCore, _| Decision::answer(core.verify_partitions(request));
-                    self.transactions.ask(&id, verify).await
+                    self.transactions.verify_partitions(request).await
                 } else {
                     self.transactions.add_partitions(request).await.map(|()| Vec::new())
                 };
