@@ -97,8 +97,13 @@ impl Transaction {
         let (producer_epoch, last_producer_epoch) = match expected {
             None => (current + 1, NO_EPOCH),
             Some(epoch) if current == NO_EPOCH || epoch == current => (current + 1, current),
-            // The request is repeated because its response was lost.
-            Some(epoch) if epoch == self.last_producer_epoch => (current, self.last_producer_epoch),
+            // The request is repeated because its response was lost. It may come again, also with the previous id.
+            Some(epoch) if epoch == self.last_producer_epoch => {
+                return Ok(Self {
+                    previous_producer_id: self.previous_producer_id,
+                    ..self.reset(timeout_ms, now_ms)
+                });
+            }
             Some(_) => return Err(ErrorCode::ProducerFenced),
         };
         Ok(Self { producer_epoch, last_producer_epoch, ..self.reset(timeout_ms, now_ms) })
