@@ -102,7 +102,7 @@ async fn a_new_leader_knows_the_last_batches_of_the_former_one_unless_it_truncat
 
 #[tokio::test]
 async fn sequence_numbers_and_epochs_are_checked_as_in_kafka() {
-    use ErrorCode::{InvalidProducerEpoch, InvalidTxnState, NotLeaderOrFollower, OutOfOrderSequenceNumber};
+    use ErrorCode::{InvalidProducerEpoch, NotEnoughReplicas, NotLeaderOrFollower, OutOfOrderSequenceNumber};
     let world = World::new();
     let partition = world.partition();
     let steps: Vec<(&str, Bytes, Result<i64, ErrorCode>)> = vec![
@@ -130,7 +130,7 @@ async fn sequence_numbers_and_epochs_are_checked_as_in_kafka() {
                 .attributes(TRANSACTIONAL)
                 .record(NOW_MS, None, None)
                 .build(),
-            Err(InvalidTxnState),
+            Err(NotEnoughReplicas),
         ),
     ];
     for (name, batch, expected) in steps {
