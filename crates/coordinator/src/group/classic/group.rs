@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes};
 use imbl::{OrdMap, OrdSet};
 
-use super::join::{JoinToken, JoinedMember, Protocol};
+use super::join::{JoinGroup, JoinToken, JoinedMember, Protocol};
 use super::sync::SyncToken;
 use crate::group::group_record::{GroupMetadata, MemberMetadata};
 use crate::group::offsets::CommitOffsets;
@@ -133,6 +133,20 @@ pub struct ClassicGroup {
     /// Number of members that support each protocol.
     supported_protocols: OrdMap<Arc<str>, usize>,
     awaiting_join_count: usize,
+    /// Loaded members that have not joined since. The record holds only the chosen one of their protocols.
+    loaded_members: OrdSet<Arc<str>>,
+    /// Loaded static members that have neither joined nor sent a heartbeat since. They may have got another member id
+    /// in a rebalance that was not recorded.
+    unconfirmed_members: OrdSet<Arc<str>>,
+}
+
+/// Whether a joining member has a protocol in common with all members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ProtocolSupport {
+    Common,
+    /// It depends on the protocols of loaded members.
+    Unknown,
+    Missing,
 }
 
 impl ClassicGroup {
@@ -155,6 +169,8 @@ impl ClassicGroup {
             subscribed_topics: None,
             supported_protocols: OrdMap::new(),
             awaiting_join_count: 0,
+            loaded_members: OrdSet::new(),
+            unconfirmed_members: OrdSet::new(),
         }
     }
 
@@ -219,6 +235,54 @@ impl ClassicGroup {
             && protocols.iter().any(|protocol| self.support(&protocol.name) == self.members.len())
     }
 
+    /// Like [`Self::supports_protocols`], but does not take a loaded member's only known protocol for its only one.
+    pub(super) fn protocol_support(&self, request: &JoinGroup) -> ProtocolSupport {
+        if self.supports_protocols(&request.protocol_type, &request.protocols) {
+            return ProtocolSupport::Common;
+        }
+
+        let joined_count = self.members.len().saturating_sub(self.loaded_members.len());
+        let fits_joined =
+            request.protocols.iter().any(|protocol| self.support(&protocol.name) >= joined_count);
+        if self.loaded_members.is_empty()
+            || !fits_joined
+            || self.protocol_type.as_ref() != Some(&request.protocol_type)
+        {
+            return ProtocolSupport::Missing;
+        }
+
+        // The request replaces the protocols of its own member.
+        let static_id = request.group_instance_id.as_ref().and_then(|id| self.static_members.get(id));
+        let own_id = static_id.unwrap_or(&request.member_id);
+        if self.loaded_members.iter().all(|id| id == own_id) {
+            ProtocolSupport::Common
+        } else {
+            ProtocolSupport::Unknown
+        }
+    }
+
+    /// Notes that only the record tells about the members.
+    pub(super) fn mark_loaded(&mut self) {
+        self.loaded_members = self.members.keys().cloned().collect();
+        self.unconfirmed_members = self.static_members.values().cloned().collect();
+    }
+
+    /// Returns true if a static member has not used its recorded member id since the load.
+    pub(super) fn is_unconfirmed(&self, member_id: &str) -> bool {
+        self.unconfirmed_members.contains(member_id)
+    }
+
+    /// Notes that a static member has used its recorded member id.
+    pub(super) fn confirm(&mut self, member_id: &str) {
+        self.unconfirmed_members.remove(member_id);
+    }
+
+    /// Notes that the record no longer tells about a member, because it has joined, was replaced or is gone.
+    pub(super) fn unmark_loaded(&mut self, member_id: &str) {
+        self.loaded_members.remove(member_id);
+        self.unconfirmed_members.remove(member_id);
+    }
+
     fn support(&self, protocol_name: &str) -> usize {
         self.supported_protocols.get(protocol_name).copied().unwrap_or(0)
     }
@@ -253,7 +317,9 @@ impl ClassicGroup {
         if let Some(instance) = group_instance_id {
             let current = self.static_members.get(instance).ok_or(ErrorCode::UnknownMemberId)?;
             if **current != *member_id {
-                return Err(ErrorCode::FencedInstanceId);
+                // A client that is unknown joins again without its member id. One that is fenced gives up.
+                let is_known = !self.is_unconfirmed(current);
+                return Err(if is_known { ErrorCode::FencedInstanceId } else { ErrorCode::UnknownMemberId });
             }
         }
         self.members.get(member_id).ok_or(ErrorCode::UnknownMemberId)
@@ -369,6 +435,8 @@ impl ClassicGroup {
             group.previous_state = if changed { before.state } else { before.previous_state };
             group.pending_members = before.pending_members.clone();
             group.pending_sync = before.pending_sync.clone();
+            group.loaded_members = before.loaded_members.clone();
+            group.unconfirmed_members = before.unconfirmed_members.clone();
         }
         group.subscribed_topics = group.parse_subscribed_topics();
         group
@@ -475,6 +543,7 @@ impl ClassicGroup {
     ) {
         let Some(old) = self.members.remove(old_member_id) else { return };
         self.uncount(&old);
+        self.unmark_loaded(old_member_id);
         let member = Member {
             member_id: new_member_id.clone(),
             is_new: false,
@@ -504,6 +573,7 @@ impl ClassicGroup {
         if self.is_leader(member_id) {
             self.leader = self.members.keys().next().cloned();
         }
+        self.unmark_loaded(member_id);
         self.pending_members.remove(member_id);
         self.pending_sync.remove(member_id);
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::group::{ClassicGroup, GroupState, Member, parse_subscription};
+use super::group::{ClassicGroup, GroupState, Member, ProtocolSupport, parse_subscription};
 use super::rebalance::ClassicUpdate;
 use crate::group::any_group::Group;
 use crate::group::core::GroupCore;
@@ -154,8 +154,18 @@ impl ClassicUpdate<'_> {
             self.remove_if_member(&request.member_id);
             return self.refuse_join(token, ErrorCode::GroupMaxSizeReached, Arc::default());
         }
-        if !self.group.supports_protocols(&request.protocol_type, &request.protocols) {
-            return self.refuse_join(token, ErrorCode::InconsistentGroupProtocol, request.member_id);
+        match self.group.protocol_support(&request) {
+            ProtocolSupport::Common => {}
+            ProtocolSupport::Unknown => {
+                // The members tell all their protocols when they rejoin.
+                if self.group.state != GroupState::PreparingRebalance {
+                    self.prepare_rebalance("member needs another protocol");
+                }
+                return self.refuse_join(token, ErrorCode::CoordinatorLoadInProgress, request.member_id);
+            }
+            ProtocolSupport::Missing => {
+                return self.refuse_join(token, ErrorCode::InconsistentGroupProtocol, request.member_id);
+            }
         }
         if request.member_id.is_empty() {
             self.join_without_id(token, request);
@@ -217,6 +227,7 @@ impl ClassicUpdate<'_> {
                 Ok(member) => member.clone(),
                 Err(code) => return self.refuse_join(token, code, request.member_id),
             };
+        self.group.unmark_loaded(&request.member_id);
         let unchanged = member.protocols == request.protocols;
         let leads = self.group.is_leader(&request.member_id);
         match self.group.state {

@@ -59,6 +59,9 @@ impl GroupCore {
         group: &ClassicGroup,
     ) -> Decision<Self> {
         let mut update = self.classic_update(now_ms, group);
+        if !group.members.is_empty() {
+            update.group.mark_loaded();
+        }
         for member_id in group.members.keys() {
             update.touch(member_id);
         }

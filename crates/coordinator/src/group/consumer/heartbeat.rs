@@ -250,6 +250,10 @@ impl ConsumerUpdate<'_> {
         };
         let is_away = before.current.epoch == LEAVE_STATIC_EPOCH;
         if !is_classic && !before.is_classic() && !is_away {
+            // The member itself joins again, because it has lost the answer or was fenced.
+            if before.member_id == *member_id {
+                return Ok(before);
+            }
             let text = format!(
                 "Instance id {instance_id} is used by member {}, which has not left the group.",
                 before.member_id

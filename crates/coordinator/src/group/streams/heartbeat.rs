@@ -81,7 +81,7 @@ pub struct StreamsHeartbeatAnswer {
     /// True if the member should describe the topology.
     pub wants_description: bool,
     pub statuses: Vec<Status>,
-    /// `None` if unchanged.
+    /// `None` if unchanged, unless the member has reported other tasks.
     pub tasks: Option<Tasks>,
     pub endpoint_epoch: i32,
     /// `None` if the member knows them.
@@ -188,6 +188,9 @@ impl StreamsUpdate<'_> {
             ),
         }));
         let is_reassigned = member.current.assigned != after.current.assigned;
+        // A member reports its tasks after an error. The answer that it has lost may have had other ones.
+        let is_outdated =
+            request.owned.as_ref().is_some_and(|owned| *owned != after.current.assigned.without_epochs());
         let times = self.cluster.streams_times_of(&self.group.group_id);
         let wants_description = request.describes_topology && self.asks_for_description(&statuses);
         if request.describes_topology {
@@ -201,7 +204,7 @@ impl StreamsUpdate<'_> {
             acceptable_recovery_lag: times.acceptable_recovery_lag,
             wants_description,
             statuses,
-            tasks: (joins || is_reassigned).then(|| after.current.assigned.without_epochs()),
+            tasks: (joins || is_reassigned || is_outdated).then(|| after.current.assigned.without_epochs()),
             missing_topics: configured.missing.clone(),
             ..StreamsHeartbeatAnswer::default()
         };

@@ -20,6 +20,10 @@ impl StreamsUpdate<'_> {
         member_id: &Arc<str>,
     ) -> Result<Arc<StreamsMember>, ApiError> {
         if before.current.epoch != LEAVE_STATIC_EPOCH {
+            // The member itself joins again, because it has lost the answer or was fenced.
+            if before.member_id == *member_id {
+                return Ok(Arc::clone(before));
+            }
             let text = format!(
                 "The instance id of member {member_id} is used by member {}, which has not left the group.",
                 before.member_id
