@@ -49,6 +49,8 @@ pub struct SharePartitionManager {
     sessions: ShareSessions,
     partitions: Mutex<HashMap<SharePartition, Arc<SharePartitionLeader>>>,
     pub store_reads: Semaphore,
+    /// Cancelled when the broker has handed over its partitions. Connections with a session are then closed.
+    pub handed_over: CancellationToken,
 }
 
 impl SharePartitionManager {
@@ -60,6 +62,7 @@ impl SharePartitionManager {
             sessions: ShareSessions::new(sessions_max),
             partitions: Mutex::default(),
             store_reads: Semaphore::new(STORE_READS_MAX),
+            handed_over: CancellationToken::new(),
         })
     }
 

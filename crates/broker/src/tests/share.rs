@@ -1,4 +1,5 @@
-//! Share coordinators on three brokers: acknowledged state survives the kill of any of them.
+//! Share coordinators on three brokers: acknowledged state survives the kill of any of them, and consumers learn of a
+//! shutdown in time.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::collections::BTreeMap;
@@ -10,10 +11,15 @@ use tokio::task::JoinHandle;
 use uuid::Uuid;
 
 use super::cluster::{Cluster, TOPIC, eventually};
+use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
+use klamm_base::testing::PATIENCE;
 use klamm_base::types::{NodeId, SHARE_GROUP_STATE_TOPIC};
+use klamm_client::{Address, Peer, PeerOptions};
 use klamm_coordinator::share_state::types::{SharePartition, StateBatch};
+use klamm_protocol::messages::{ShareAcknowledgeRequest, ShareFetchRequest};
 use klamm_server::node::BrokerHandles;
+use klamm_server::node::cluster::lifecycle;
 
 /// Number of groups that read the only partition of the topic.
 const GROUPS: usize = 8;
@@ -130,5 +136,41 @@ async fn share_partition_state_survives_the_loss_of_its_coordinators() {
         }
     });
     checked.await.unwrap();
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn share_consumers_are_disconnected_while_a_stopping_broker_still_answers() {
+    let cluster = Cluster::three(&[]).await;
+    let broker = &cluster.nodes[&2].broker;
+    let connect = || {
+        let address = Address { host: "127.0.0.1".into(), port: broker.kafka_addr().port() };
+        Peer::new(address, PeerOptions::new("consumer", Clock::system()))
+    };
+    let fetch =
+        ShareFetchRequest { group_id: Some("g".into()), member_id: Some("m".into()), ..Default::default() };
+    let consumer = connect();
+    assert_eq!(consumer.call(fetch, 1..=1, 60_000).await.unwrap().response.error_code, 0);
+
+    lifecycle::move_leaderships(&broker.handles, broker.lifecycle.as_ref().unwrap()).await;
+
+    // The session ends with its connection. The Java client reports that as NOT_LEADER_OR_FOLLOWER.
+    let acknowledge = ShareAcknowledgeRequest {
+        group_id: Some("g".into()),
+        member_id: Some("m".into()),
+        share_session_epoch: i32::MAX,
+        ..Default::default()
+    };
+    let reconnected = connect();
+    let session_ended = async {
+        loop {
+            let answer = reconnected.call(acknowledge.clone(), 1..=1, 60_000).await.unwrap().response;
+            if answer.error_code != ErrorCode::InvalidShareSessionEpoch.code() {
+                return answer.error_code;
+            }
+        }
+    };
+    let code = tokio::time::timeout(PATIENCE, session_ended).await.unwrap();
+    assert_eq!(code, ErrorCode::ShareSessionNotFound.code());
     cluster.stop_all().await;
 }

@@ -237,6 +237,11 @@ impl Connection {
         *self.share_session.lock() = Some(session);
     }
 
+    /// True if a share session has started on this connection.
+    pub(crate) fn has_share_session(&self) -> bool {
+        self.share_session.lock().is_some()
+    }
+
     /// Sets the broker whose heartbeats use this connection.
     pub(super) fn set_heartbeat_broker(&self, id: NodeId, broker_epoch: i64) {
         *self.heartbeat_broker.lock() = Some((id, broker_epoch));

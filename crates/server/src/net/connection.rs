@@ -283,6 +283,7 @@ impl Session {
                 return Ok(end);
             }
             let (may_read, is_queuing) = (self.may_read(), self.connection.is_queuing());
+            let is_share_consumer = self.reading_ended.is_none() && self.connection.has_share_session();
             tokio::select! {
                 biased;
                 progress = progress(&mut self.in_flight, &self.connection) => match progress {
@@ -315,6 +316,7 @@ impl Session {
                 () = ending.cancelled(), if self.reading_ended.is_none() => {
                     self.reading_ended = Some(End::Stopped);
                 }
+                () = self.broker.shares.handed_over.cancelled(), if is_share_consumer => ending.cancel(),
                 () = &mut lingered => return Ok(self.reading_ended.unwrap_or(End::Stopped)),
                 () = &mut silence => match self.idle_since(clock.monotonic_ms()) {
                     None => return Ok(End::Idle),

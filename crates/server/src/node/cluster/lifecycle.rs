@@ -26,6 +26,8 @@ const REPLICA_DIRECTORIES_MS: i64 = 10_000;
 const CONTROLLED_SHUTDOWN_MS: i64 = 30_000;
 /// Time that it waits for a controller that could move them, in addition to the heartbeat interval.
 const NO_CONTROLLER_MS: i64 = 1_000;
+/// Time that it then gives share consumers to fetch metadata: several times their default `retry.backoff.ms`.
+const SHARE_CONSUMERS_MS: i64 = 500;
 
 /// Starts heartbeats. Registers first, unless this node's own controller has done so already.
 pub fn start(
@@ -258,6 +260,20 @@ pub async fn move_leaderships(handles: &BrokerHandles, lifecycle: &BrokerLifecyc
         () = controller_lost(clock, lifecycle, config.broker_heartbeat_interval_ms.into()) => {
             klamm_base::warn!("no controller available to transfer leadership");
         }
+    }
+
+    disconnect_share_consumers(handles).await;
+}
+
+/// Makes share consumers fetch metadata while this broker still answers.
+///
+/// A consumer that holds records sends nothing until it acknowledges them, so only a closed connection tells it of the
+/// handover. If its acknowledgement finds the broker gone, the Java client reports an `UnknownServerException`.
+async fn disconnect_share_consumers(handles: &BrokerHandles) {
+    let has_sessions = handles.shares.sessions().counts().sessions > 0;
+    handles.shares.handed_over.cancel();
+    if has_sessions {
+        handles.clock.sleep_for(SHARE_CONSUMERS_MS).await;
     }
 }
 
