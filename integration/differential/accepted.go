@@ -23,6 +23,22 @@ const (
 
 var hasSmallPages = requestHas("ResponsePartitionLimit:")
 
+func followsRestart(m *mismatch) bool { return m.world.hasRestarted }
+
+// ownsItsInstance is true if the sender of a heartbeat is a member in Kafka. A member never changes its instance id.
+func ownsItsInstance(m *mismatch) bool {
+	if request, ok := m.exchange.request.(*kmsg.ConsumerGroupHeartbeatRequest); ok {
+		return slices.ContainsFunc(m.world.consumerGroup(request.Group).Members, func(member kmsg.ConsumerGroupDescribeResponseGroupMember) bool {
+			return member.MemberID == request.MemberID
+		})
+	}
+	request := m.exchange.request.(*kmsg.StreamsGroupHeartbeatRequest)
+	described := m.world.ask(kmsg.StreamsGroupDescribe, fields{"Groups": []string{request.Group}}).(*kmsg.StreamsGroupDescribeResponse)
+	return slices.ContainsFunc(described.Groups[0].Members, func(member kmsg.StreamsGroupDescribeResponseGroupMember) bool {
+		return member.MemberID == request.MemberID
+	})
+}
+
 var accepted = []rule{
 	// Logs.
 	{row: restartEpochs, field: `.*\.(Leader|Coordinator)Epoch`, kafka: `[^-]*`, klamm: `0|\[0( 0)*\]`, when: func(m *mismatch) bool {
@@ -73,6 +89,23 @@ var accepted = []rule{
 		return m.world.hasRestarted && m.element().child("ProtocolType").value == `""` &&
 			len(m.world.ask(kmsg.OffsetFetch, group).(*kmsg.OffsetFetchResponse).Groups[0].Topics) == 0
 	}},
+	{row: "a static member joins again with its own member id", field: "(Consumer|Streams)GroupHeartbeat.ErrorCode",
+		kafka: "UNRELEASED_INSTANCE_ID", diverges: true, when: ownsItsInstance},
+	{row: "a static member of a classic group with another member id than the reloaded one", field: ".*ErrorCode",
+		kafka: "FENCED_INSTANCE_ID", klamm: "UNKNOWN_MEMBER_ID", when: followsRestart},
+	{row: "a JoinGroup without the protocol that a reloaded group has chosen", field: "JoinGroup(.ErrorCode)?", diverges: true,
+		when: func(m *mismatch) bool {
+			return m.world.hasRestarted && slices.Contains(m.exchange.errors, "INCONSISTENT_GROUP_PROTOCOL")
+		}},
+	{row: "InitProducerId with the previous epoch after a reload of the coordinator", field: "InitProducerID.ErrorCode",
+		kafka: "PRODUCER_FENCED|INVALID_PRODUCER_EPOCH", klamm: noError, diverges: true, when: followsRestart},
+	{row: "a streams member reports other tasks than it was assigned", field: "StreamsGroupHeartbeat.(Active|Standby|Warmup)Tasks",
+		when: func(m *mismatch) bool {
+			request := m.exchange.request.(*kmsg.StreamsGroupHeartbeatRequest)
+			hasTasks := func(role string) bool { return len(m.exchange.answer.child(role).children) > 0 }
+			return request.MemberEpoch > 0 && request.ActiveTasks != nil &&
+				!slices.ContainsFunc([]string{"ActiveTasks", "StandbyTasks", "WarmupTasks"}, hasTasks)
+		}},
 	{row: "a pending SyncGroup of a member that leaves", field: "SyncGroup", kafka: pending, diverges: true, when: func(m *mismatch) bool {
 		return m.inKlamm.child("ErrorCode").value == "UNKNOWN_MEMBER_ID"
 	}},
