@@ -9,13 +9,15 @@ const BYTES_MIN: u64 = 48 << 20;
 const DEFAULT_BYTES_MAX: u64 = 128 << 20;
 /// The default is at most this fraction of the memory limit, as the WAL takes as much again in the page cache.
 const DEFAULT_DIVISOR: u64 = 8;
-/// Produce requests that wait for the store may take this fraction of the memory limit.
+/// Large Produce requests may take this fraction of the memory limit, and those of slow clients twice as much again.
 const REQUESTS_DIVISOR: u64 = 16;
 
 pub(crate) fn requests(config: &BrokerConfig) -> RequestMemory {
     let (bytes, limit) = (config.queued_max_request_bytes, memory_limit());
     match limit {
-        Some(limit) if bytes <= 0 => return RequestMemory::soft((limit / REQUESTS_DIVISOR).cast_signed()),
+        Some(limit) if bytes <= 0 => {
+            return RequestMemory::by_default((limit / REQUESTS_DIVISOR).cast_signed());
+        }
         Some(limit) if bytes.unsigned_abs() > limit / 4 => klamm_base::warn!(
             key = "queued.max.request.bytes",
             memory_limit = limit,

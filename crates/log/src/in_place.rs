@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use super::partition::Partition;
-use super::read::{Budget, Header};
+use super::read::{Header, ReadBudget};
 use super::types::{Read, ReadUpTo};
 use klamm_base::error::ApiError;
 use klamm_base::types::Offset;
@@ -44,8 +44,19 @@ impl Partition {
         at_least_one_batch: bool,
         upto: ReadUpTo,
     ) -> Result<Option<(Read, Vec<FilePart>, Offset)>, ApiError> {
+        self.find_in_place_within(offset, ReadBudget::new(max_bytes, at_least_one_batch), upto)
+    }
+
+    /// Like [`Self::find_in_place`], with a limit for the first batch too.
+    #[doc(hidden)]
+    pub fn find_in_place_within(
+        &self,
+        offset: Offset,
+        budget: ReadBudget,
+        upto: ReadUpTo,
+    ) -> Result<Option<(Read, Vec<FilePart>, Offset)>, ApiError> {
         let (mut read, end, version) = self.readable(offset, upto)?;
-        let mut walk = Walk { offset, end, budget: Budget::new(max_bytes, at_least_one_batch) };
+        let mut walk = Walk { offset, end, budget };
         let mut parts = Vec::new();
         while !walk.is_over() {
             let Some((offsets, extent)) = self.shared.store.locate_extent(self.id(), walk.offset) else {
@@ -78,7 +89,7 @@ struct Walk {
     offset: Offset,
     /// Offset from which on nothing is chosen.
     end: Offset,
-    budget: Budget,
+    budget: ReadBudget,
 }
 
 impl Walk {

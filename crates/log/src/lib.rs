@@ -17,6 +17,7 @@
 //!   without the knowledge of its coordinator.
 //! - `conditional` appends only at an expected end of the log, for writers that decide on what they have read.
 //! - `tier` lets a [`RemoteLog`] move the oldest records to tiered storage, and serves reads of them from it.
+//! - `large_batches` bounds what consumers hold of batches that exceed a response, with a `memory_pool`.
 //! - `retention` moves the log start, and `trim` removes what is below it. `owner` makes that, compaction and
 //!   truncation take turns.
 //! - `removal` is the gate of all deletions. `strays` and `preserve` keep what may be destroyed by mistake.
@@ -35,8 +36,10 @@ mod epochs;
 mod follow;
 mod import;
 mod in_place;
+mod large_batches;
 mod leadership;
 mod manager;
+mod memory_pool;
 mod owner;
 mod partition;
 mod pause;
@@ -74,14 +77,20 @@ pub use compaction::{CleanerMetrics, CleanerSettings};
 pub use follow::LeaderResponse;
 pub use import::{LogHistory, LogImport};
 pub use klamm_storage::{FilePart, GroupCommit, Ops};
+#[doc(hidden)]
+pub use large_batches::{BatchLease, LargeBatches, LargeRead, LeasedRead};
 pub use leadership::{
     ANY_BROKER_EPOCH, BrokerStatus, Brokers, FollowerFetch, IsrAccepted, IsrMember, IsrOutcome, IsrProposal,
     LeaderAssignment, LeaderContext, Leadership,
 };
 pub use manager::{LogManager, LogSettings, RetentionClock};
+#[doc(hidden)]
+pub use memory_pool::{MemoryPool, Reservation};
 pub use partition::Partition;
 pub use pause::Pause;
 pub use pending::PendingAppend;
+#[doc(hidden)]
+pub use read::ReadBudget;
 pub use read::record_at_least;
 pub use removal::{Permit, Reason, Removals, Removed};
 pub use repair::{Flaws, Patch, Replacement};

@@ -32,7 +32,12 @@ impl Partition {
         at_least_one_batch: bool,
         upto: ReadUpTo,
     ) -> Result<Read, ApiError> {
-        let budget = Budget::new(max_bytes, at_least_one_batch);
+        self.read_within(offset, ReadBudget::new(max_bytes, at_least_one_batch), upto)
+    }
+
+    /// Like [`Self::read`], with a limit for the first batch too. A large batch that does not fit is not loaded.
+    #[doc(hidden)]
+    pub fn read_within(&self, offset: Offset, budget: ReadBudget, upto: ReadUpTo) -> Result<Read, ApiError> {
         let read = self.read_from(offset, budget, upto, Sources::All)?;
         read.ok_or_else(|| damaged("read ended without a result"))
     }
@@ -48,7 +53,18 @@ impl Partition {
         at_least_one_batch: bool,
         upto: ReadUpTo,
     ) -> Result<Option<Read>, ApiError> {
-        self.read_from(offset, Budget::new(max_bytes, at_least_one_batch), upto, Sources::Memory)
+        self.read_memory_within(offset, ReadBudget::new(max_bytes, at_least_one_batch), upto)
+    }
+
+    /// Like [`Self::read_memory`], with a limit for the first batch too.
+    #[doc(hidden)]
+    pub fn read_memory_within(
+        &self,
+        offset: Offset,
+        budget: ReadBudget,
+        upto: ReadUpTo,
+    ) -> Result<Option<Read>, ApiError> {
+        self.read_from(offset, budget, upto, Sources::Memory)
     }
 
     /// Returns a result without batches, the end of what `upto` allows to read, and the version that both belong to.
@@ -85,7 +101,7 @@ impl Partition {
     fn read_from(
         &self,
         offset: Offset,
-        budget: Budget,
+        budget: ReadBudget,
         upto: ReadUpTo,
         sources: Sources,
     ) -> Result<Option<Read>, ApiError> {
@@ -93,7 +109,12 @@ impl Partition {
             Err(error) if error.code == ErrorCode::OffsetMovedToTieredStorage && upto != ReadUpTo::LogEnd => {
                 let (mut read, end, _) = self.readable(offset, upto)?;
                 if offset < end && !budget.is_spent() {
-                    self.remote()?.read(self, offset, budget.left, budget.at_least_one, &mut read)?;
+                    let at_least_one_batch = budget.first_batch_bytes > budget.left;
+                    self.remote()?.read(self, offset, budget.left, at_least_one_batch, &mut read)?;
+                }
+                if read.len() > budget.next_batch_bytes() {
+                    read.batches.clear();
+                    read.aborted.iter_mut().for_each(Vec::clear);
                 }
                 Ok(Some(read))
             }
@@ -104,7 +125,7 @@ impl Partition {
     fn read_local(
         &self,
         offset: Offset,
-        budget: Budget,
+        budget: ReadBudget,
         upto: ReadUpTo,
         sources: Sources,
     ) -> Result<Option<Read>, ApiError> {
@@ -126,7 +147,7 @@ impl Partition {
     pub(crate) fn read_batches(
         &self,
         Range { start: offset, end }: Range<Offset>,
-        mut budget: Budget,
+        mut budget: ReadBudget,
         sources: Sources,
     ) -> Result<Option<Vec<Bytes>>, ApiError> {
         let mut pieces = Vec::new();
@@ -192,7 +213,9 @@ impl Partition {
 
     fn read_stored(&self, progress: &mut ReadProgress<'_>) -> Result<(), ApiError> {
         let reader = self.shared.store.reader()?;
-        while let Some(extent) = reader.recent_extent(self.id(), progress.offset) {
+        while let Some(extent) =
+            reader.recent_extent_within(self.id(), progress.offset, progress.budget.next_batch_bytes())
+        {
             match progress.take_batches(&extent) {
                 Ok(Taken { more: false, .. }) => return Ok(()),
                 // Only the store knows the extent that holds the offset, or why this one is damaged.
@@ -205,9 +228,16 @@ impl Partition {
                 return Ok(());
             }
         }
-        let mut extents = reader.extents(self.id(), progress.offset);
+        let mut large = reader.next_large_extent(self.id(), progress.offset, progress.budget.left);
+        let mut extents = None;
         while !progress.is_over() {
+            let reached = large.take_if(|large| large.base_offset <= progress.offset);
+            if reached.as_ref().is_some_and(|large| large.bytes > progress.budget.next_batch_bytes()) {
+                break;
+            }
+
             let next = extents
+                .get_or_insert_with(|| reader.extents(self.id(), progress.offset))
                 .next_cached()
                 .and_then(|extent| extent.map(|extent| progress.take_batches(&extent)).transpose());
             match next {
@@ -223,6 +253,9 @@ impl Partition {
             }
             if self.tail.read(progress.offset, progress.end, progress.budget, progress.pieces) {
                 break;
+            }
+            if reached.is_some() {
+                large = reader.next_large_extent(self.id(), progress.offset, progress.budget.left);
             }
         }
         Ok(())
@@ -403,7 +436,7 @@ struct ReadProgress<'a> {
     /// Offset of the next batch.
     offset: Offset,
     end: Offset,
-    budget: &'a mut Budget,
+    budget: &'a mut ReadBudget,
     pieces: &'a mut Vec<Bytes>,
 }
 
@@ -460,20 +493,31 @@ impl ReadProgress<'_> {
 
 /// Remaining size of a read.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Budget {
+pub struct ReadBudget {
     left: usize,
-    at_least_one: bool,
+    /// Size up to which the first batch may exceed `left`; 0 once a batch is taken.
+    first_batch_bytes: usize,
 }
 
-impl Budget {
+impl ReadBudget {
     /// Creates a budget of `bytes_max` bytes. With `at_least_one` the first batch may exceed it.
-    pub fn new(bytes_max: usize, at_least_one: bool) -> Self {
-        Self { left: bytes_max, at_least_one }
+    pub(crate) fn new(bytes_max: usize, at_least_one: bool) -> Self {
+        Self::with_first_batch(bytes_max, if at_least_one { usize::MAX } else { 0 })
+    }
+
+    /// Creates a budget of `bytes_max` bytes, which a first batch of up to `first_batch_bytes` may exceed.
+    pub fn with_first_batch(bytes_max: usize, first_batch_bytes: usize) -> Self {
+        Self { left: bytes_max, first_batch_bytes }
+    }
+
+    /// Size of the largest batch that fits.
+    fn next_batch_bytes(&self) -> usize {
+        self.left.max(self.first_batch_bytes)
     }
 
     /// True if no further batch fits.
     pub(crate) fn is_spent(&self) -> bool {
-        self.left == 0 && !self.at_least_one
+        self.next_batch_bytes() == 0
     }
 
     pub(crate) fn has_room(&self, bytes: usize) -> bool {
@@ -481,11 +525,11 @@ impl Budget {
     }
 
     /// Takes a batch from the budget if it fits.
-    pub fn take(&mut self, bytes: usize) -> bool {
-        let fits = bytes <= self.left || self.at_least_one;
+    pub(crate) fn take(&mut self, bytes: usize) -> bool {
+        let fits = bytes <= self.next_batch_bytes();
         if fits {
             self.left = self.left.saturating_sub(bytes);
-            self.at_least_one = false;
+            self.first_batch_bytes = 0;
         }
         fits
     }

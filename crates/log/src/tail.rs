@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 
-use super::read::Budget;
+use super::read::ReadBudget;
 use klamm_base::types::Offset;
 
 /// Memory of an entry beside its batch: its places in two queues, the handle of the bytes, and a share of the
@@ -167,7 +167,13 @@ impl Tail {
 
     /// Appends the batches from the one that holds `offset` to `pieces`, as far as they end below `end` and
     /// fit the budget. Returns false, without adding any, if that batch is not cached.
-    pub fn read(&self, offset: Offset, end: Offset, budget: &mut Budget, pieces: &mut Vec<Bytes>) -> bool {
+    pub fn read(
+        &self,
+        offset: Offset,
+        end: Offset,
+        budget: &mut ReadBudget,
+        pieces: &mut Vec<Bytes>,
+    ) -> bool {
         let batches = self.batches.lock();
         let first = batches.partition_point(|kept| kept.last_offset < offset);
         if batches.get(first).is_none_or(|kept| kept.base_offset > offset) {
@@ -200,7 +206,7 @@ mod tests {
 
     fn read(tail: &Tail, offset: Offset, end: Offset, bytes_max: usize) -> Option<Vec<u8>> {
         let mut pieces = Vec::new();
-        let hit = tail.read(offset, end, &mut Budget::new(bytes_max, false), &mut pieces);
+        let hit = tail.read(offset, end, &mut ReadBudget::new(bytes_max, false), &mut pieces);
         hit.then(|| pieces.concat())
     }
 
@@ -261,7 +267,7 @@ mod tests {
         let batch = Bytes::from(vec![1; PIECE_BYTES_MIN]);
         tail.push(0, 0, batch.clone());
         let mut pieces = Vec::new();
-        assert!(tail.read(0, 1, &mut Budget::new(usize::MAX, false), &mut pieces));
+        assert!(tail.read(0, 1, &mut ReadBudget::new(usize::MAX, false), &mut pieces));
         assert_eq!(pieces[0].as_ptr(), batch.as_ptr());
     }
 

@@ -19,7 +19,9 @@ use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::metrics::ShareGroupCounts;
 use klamm_base::types::Offset;
-use klamm_log::{Isolation, Partition, Read, Watch};
+use klamm_log::{
+    BatchLease, Isolation, LargeBatches, LargeRead, LeasedRead, Partition, Read, ReadBudget, ReadUpTo, Watch,
+};
 use klamm_protocol::batch::{BatchView, CONTROL_ABORT, control_key};
 
 /// Partition to fetch from.
@@ -39,6 +41,9 @@ pub struct ShareFetch {
     pub records_max: i32,
     /// Maximum number of bytes.
     pub bytes_max: usize,
+    /// Size up to which the first batch may exceed that. A larger one needs a lease from `large_batches`.
+    pub free_bytes: usize,
+    pub large_batches: Arc<LargeBatches>,
     /// Minimum number of bytes, unless the wait time is over.
     pub bytes_min: usize,
     /// Maximum wait time in milliseconds.
@@ -58,11 +63,13 @@ pub struct ShareFetched {
     pub records: Vec<Bytes>,
     /// Acquired records.
     pub acquired: Vec<AcquiredRange>,
+    /// Memory of the records, if they are one large batch.
+    pub lease: Option<Arc<BatchLease>>,
 }
 
 impl ShareFetched {
     fn error(id: TopicIdPartition, error: ApiError) -> Self {
-        Self { id, error: Some(error), records: Vec::new(), acquired: Vec::new() }
+        Self { id, error: Some(error), records: Vec::new(), acquired: Vec::new(), lease: None }
     }
 }
 
@@ -72,6 +79,7 @@ struct Readable<'a> {
     _lock: FetchLock<'a>,
     offset: Offset,
     read: Option<Result<Read, ApiError>>,
+    lease: Option<Arc<BatchLease>>,
 }
 
 impl Readable<'_> {
@@ -190,7 +198,7 @@ impl SharePartitionManager {
         for leader in &*leaders {
             match leader.try_lock_fetch(notify, &settings.limits) {
                 FetchLockResult::Locked(turn, offset) => {
-                    readable.push(Readable { leader, _lock: turn, offset, read: None })
+                    readable.push(Readable { leader, _lock: turn, offset, read: None, lease: None })
                 }
                 FetchLockResult::NotNow => {}
                 FetchLockResult::Closed(error) => over.push((Arc::clone(leader), error)),
@@ -200,7 +208,7 @@ impl SharePartitionManager {
             let now_ms = self.shared.clock.monotonic_ms();
             counts.acquired(now_ms - std::mem::replace(since_ms, now_ms));
         }
-        let bytes = self.read(&mut readable, fetch.bytes_max, settings).await;
+        let bytes = self.read(&mut readable, fetch, settings).await;
         let has_error = readable.iter().any(|readable| matches!(readable.read, Some(Err(_))));
         // Waiting adds nothing to a partition that has more than its share of the response.
         let is_cut = || readable.iter().any(|readable| readable.has_more(settings));
@@ -225,33 +233,57 @@ impl SharePartitionManager {
     async fn read(
         &self,
         readable: &mut [Readable<'_>],
-        bytes_max: usize,
+        fetch: &ShareFetch,
         settings: &ShareGroupSettings,
     ) -> usize {
-        let share = bytes_max / readable.len().max(1);
-        let mut first_share = bytes_max - share * readable.len().saturating_sub(1);
+        let share = fetch.bytes_max / readable.len().max(1);
+        let mut first_share = fetch.bytes_max - share * readable.len().saturating_sub(1);
+        let upto = settings.read_up_to();
         let mut bytes = 0;
+        let mut may_lease = true;
         for one in readable {
             let bytes_max = std::mem::replace(&mut first_share, share);
-            let (log, offset, read_up_to, at_least_one) =
-                (&one.leader.log, one.offset, settings.read_up_to(), bytes == 0);
-            let read = match log.read_memory(offset, bytes_max, at_least_one, read_up_to) {
-                Ok(None) => {
-                    // The semaphore is never closed.
-                    let _lock = self.store_reads.acquire().await.ok();
-                    let log = Arc::clone(log);
-                    let blocking = tokio::task::spawn_blocking(move || {
-                        log.read(offset, bytes_max, at_least_one, read_up_to)
-                    });
-                    blocking.await.unwrap_or_else(|_| Err(ErrorCode::KafkaStorageError.into()))
-                }
-                Ok(Some(read)) => Ok(read),
-                Err(error) => Err(error),
-            };
+            let budget =
+                ReadBudget::with_first_batch(bytes_max, if bytes == 0 { fetch.free_bytes } else { 0 });
+            let read = self.read_log(&one.leader.log, one.offset, budget, upto).await;
             bytes += read.as_ref().map_or(0, Read::len);
             one.read = Some(read);
+            if bytes > 0 || !may_lease || !one.has_more(settings) {
+                continue;
+            }
+
+            let budget = ReadBudget::with_first_batch(bytes_max, usize::MAX);
+            let wanted =
+                LargeRead { offset: one.offset, budget, upto, free_bytes: fetch.free_bytes, leased_bytes: 0 };
+            match fetch.large_batches.read(&one.leader.log, wanted).await {
+                Ok(Some(LeasedRead { read, lease })) => {
+                    bytes += read.len();
+                    one.read = Some(Ok(read));
+                    one.lease = lease;
+                }
+                Ok(None) => may_lease = false,
+                Err(error) => one.read = Some(Err(error)),
+            }
         }
         bytes
+    }
+
+    async fn read_log(
+        &self,
+        log: &Arc<Partition>,
+        offset: Offset,
+        budget: ReadBudget,
+        upto: ReadUpTo,
+    ) -> Result<Read, ApiError> {
+        if let Some(read) = log.read_memory_within(offset, budget, upto)? {
+            return Ok(read);
+        }
+
+        // The semaphore is never closed.
+        let _lock = self.store_reads.acquire().await.ok();
+        let log = Arc::clone(log);
+        let blocking = tokio::task::spawn_blocking(move || log.read_within(offset, budget, upto));
+        blocking.await.unwrap_or_else(|_| Err(ErrorCode::KafkaStorageError.into()))
     }
 }
 
@@ -270,7 +302,13 @@ fn deliver(
             // Retention deleted the records. The next fetch starts at the new log start offset.
             Some(Err(error)) if error.code == ErrorCode::OffsetOutOfRange => {
                 one.leader.log_start_moved();
-                fetched.push(ShareFetched { id, error: None, records: Vec::new(), acquired: Vec::new() });
+                fetched.push(ShareFetched {
+                    id,
+                    error: None,
+                    records: Vec::new(),
+                    acquired: Vec::new(),
+                    lease: None,
+                });
                 continue;
             }
             Some(Err(error)) => {
@@ -296,7 +334,8 @@ fn deliver(
         };
         records_left -= acquired.records;
         let records = slice(&batches, &acquired);
-        fetched.push(ShareFetched { id, error: None, records, acquired: acquired.ranges });
+        let lease = one.lease.clone().filter(|_| !records.is_empty());
+        fetched.push(ShareFetched { id, error: None, records, acquired: acquired.ranges, lease });
     }
     fetched
 }

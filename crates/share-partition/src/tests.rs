@@ -151,6 +151,8 @@ impl World {
             batch_size: 500,
             records_max: 500,
             bytes_max: 1 << 20,
+            free_bytes: 1 << 20,
+            large_batches: klamm_log::LargeBatches::new(1 << 20),
             bytes_min: 1,
             wait_ms_max,
             interrupt: None,

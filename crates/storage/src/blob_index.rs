@@ -22,7 +22,7 @@ use super::blob_file::{self, RECORD_HEADER_BYTES, RecordHeader};
 use super::file_part::FilePart;
 use super::key::{Key, KeyPrefix};
 use super::location::Location;
-use super::rocks::Rocks;
+use super::rocks::{RawIterator, Rocks};
 use super::{internal_key, options};
 use klamm_base::platform::{self, FileExt as _};
 use klamm_base::types::{Offset, PartitionId};
@@ -164,7 +164,21 @@ impl BlobIndex {
 
     /// Reads and verifies the indexed extent that holds `offset`. Returns it with its base offset. May block.
     pub fn read(&self, rocks: &Rocks, partition: PartitionId, offset: Offset) -> Option<(Offset, Bytes)> {
+        self.read_within(rocks, partition, offset, usize::MAX)
+    }
+
+    /// Like [`Self::read`], unless the extent exceeds `bytes_max`.
+    pub(crate) fn read_within(
+        &self,
+        rocks: &Rocks,
+        partition: PartitionId,
+        offset: Offset,
+        bytes_max: usize,
+    ) -> Option<(Offset, Bytes)> {
         let Span::Extent(entry) = self.find(rocks, partition, offset, true)? else { return None };
+        if entry.location.bytes as usize > bytes_max {
+            return None;
+        }
         Some((entry.base_offset, self.read_entry(&entry)?))
     }
 
@@ -200,6 +214,8 @@ impl BlobIndex {
                 if self.trusted(entry).is_some_and(|record| record.prefetch()) {
                     self.set_loaded(entry);
                 }
+            } else if entry.location.bytes as usize > BUFFER_BYTES_MAX {
+                self.verify_in_pieces(entry);
             } else {
                 self.read_entry(entry);
             }
@@ -279,14 +295,39 @@ impl BlobIndex {
         let value_at = RECORD_HEADER_BYTES + key.len();
         let record = self.buffers.read(&self.file(file)?.file, position, value_at + bytes as usize).ok()?;
         let record = Bytes::from_owner(record);
-        if !entry.matches(&record, &key) || blob_file::checksum(&key, &record[value_at..]) != checksum {
+        let is_intact =
+            entry.matches(&record, &key) && blob_file::checksum(&key, &record[value_at..]) == checksum;
+        self.set_verified(entry, is_intact);
+        is_intact.then(|| record.slice(value_at..))
+    }
+
+    /// Loads and verifies an extent without a buffer of its size. Returns `None` if it cannot be read.
+    fn verify_in_pieces(&self, entry: &Entry) -> Option<()> {
+        let key = entry.key();
+        let Location { file, position, bytes, checksum, .. } = entry.location;
+        let file = self.file(file)?.file;
+        let value_at = RECORD_HEADER_BYTES + key.len();
+        let head = self.buffers.read(&file, position, value_at).ok()?;
+
+        let mut crc = crc32c::crc32c(&key);
+        for start in (0..bytes as usize).step_by(BUFFER_BYTES_MAX) {
+            let length = BUFFER_BYTES_MAX.min(bytes as usize - start);
+            let piece = self.buffers.read(&file, position + (value_at + start) as u64, length).ok()?;
+            crc = crc32c::crc32c_append(crc, piece.as_ref());
+        }
+
+        self.set_verified(entry, entry.matches(head.as_ref(), &key) && blob_file::mask(crc) == checksum);
+        Some(())
+    }
+
+    fn set_verified(&self, entry: &Entry, is_intact: bool) {
+        if is_intact {
+            self.set_loaded(entry);
+        } else {
             // This also prevents sendfile from serving the extent if it was trusted.
             let span = Span::Unindexed { end: entry.location.end };
             self.cache.lock().spans.insert((entry.partition, entry.base_offset), span);
-            return None;
         }
-        self.set_loaded(entry);
-        Some(record.slice(value_at..))
     }
 
     fn set_loaded(&self, entry: &Entry) {
@@ -364,13 +405,14 @@ impl BlobIndex {
     }
 }
 
-/// Reads the span that holds `offset` from RocksDB, and some after it.
-fn look_up(
+/// Returns an iterator over a partition's index entries, at the last one that starts at or before `offset`, or else at
+/// the first.
+pub(crate) fn seek(
     rocks: &Rocks,
     partition: PartitionId,
     offset: Offset,
     may_block: bool,
-) -> Option<Vec<(Offset, Span)>> {
+) -> RawIterator<'_> {
     let prefix = KeyPrefix::ExtentsOf { partition };
     let [from, end] = [prefix.encode(), prefix.end()].map(|bound| internal_key::location(&bound));
     let mut iterator = rocks.iterator(from, end, may_block);
@@ -379,6 +421,17 @@ fn look_up(
     if !iterator.valid() && iterator.status().is_ok() {
         iterator.seek(&key);
     }
+    iterator
+}
+
+/// Reads the span that holds `offset` from RocksDB, and some after it.
+fn look_up(
+    rocks: &Rocks,
+    partition: PartitionId,
+    offset: Offset,
+    may_block: bool,
+) -> Option<Vec<(Offset, Span)>> {
+    let mut iterator = seek(rocks, partition, offset, may_block);
     let (mut spans, mut bytes) = (Vec::new(), 0);
     let mut next = offset;
     while spans.len() < LOOKAHEAD_ENTRIES && bytes < LOOKAHEAD_BYTES {

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 
 use super::batch::Batch;
-use super::extents::{ExtentCache, Extents};
+use super::extents::{ExtentCache, Extents, LARGE_EXTENT_BYTES, LargeExtent};
 use super::rocks::Rocks;
 use super::{Durability, Key, KeyPrefix, Memory, Usage, directory, legacy};
 use klamm_base::error::StorageError;
@@ -329,10 +329,34 @@ impl Reader {
     /// Reads and caches the extent that holds `offset` straight from its blob file, if it is large and flushed. It may
     /// end before `offset`: the caller checks that.
     pub fn recent_extent(&self, partition: PartitionId, offset: Offset) -> Option<Bytes> {
+        self.recent_extent_within(partition, offset, usize::MAX)
+    }
+
+    /// Like [`Self::recent_extent`], but does not read a [`LargeExtent`] of more than `bytes_max`.
+    #[doc(hidden)]
+    pub fn recent_extent_within(
+        &self,
+        partition: PartitionId,
+        offset: Offset,
+        bytes_max: usize,
+    ) -> Option<Bytes> {
         let generation = self.cache.generation();
-        let (base_offset, batches) = self.rocks.index()?.read(&self.rocks, partition, offset)?;
-        self.cache.keep(partition, base_offset, batches.clone(), generation);
-        Some(batches)
+        let bytes_max = bytes_max.max(LARGE_EXTENT_BYTES);
+        let (base_offset, batches) =
+            self.rocks.index()?.read_within(&self.rocks, partition, offset, bytes_max)?;
+        Some(self.cache.keep_or_share(partition, base_offset, batches, generation))
+    }
+
+    /// Returns the first large extent that holds or follows `offset`, unless more than `within_bytes` precede it.
+    /// [`Self::extents`] loads each extent that it reaches, so a reader with a limit asks this first.
+    #[doc(hidden)]
+    pub fn next_large_extent(
+        &self,
+        partition: PartitionId,
+        offset: Offset,
+        within_bytes: usize,
+    ) -> Option<LargeExtent> {
+        LargeExtent::next(&self.rocks, partition, offset, within_bytes)
     }
 
     /// Iterates over a snapshot of a partition's extents, starting at the one that holds `offset`.

@@ -1,20 +1,26 @@
 //! Reads record batches back, through a cache.
 //!
 //! A fetch seldom ends where an extent does. With the cache, a consumer that reads a log from the start reads
-//! each extent from the disk once, and other consumers of the same part do not read it again.
+//! each extent from the disk once, and other consumers of the same part do not read it again. An extent that is
+//! too large for the cache is shared by its readers for as long as any of them holds it.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::key::{Key, KeyPrefix};
+use super::location::Location;
 use super::rocks::{RawIterator, Rocks};
+use super::{blob_index, internal_key};
 use klamm_base::error::StorageError;
 use klamm_base::types::{Offset, PartitionId};
 
 /// Size of the cache: the half-read extents of a fetch from a dozen partitions.
 const CACHE_BYTES_MAX: usize = 8 << 20;
+/// Larger extents are not cached. Each is a single batch, because batches are joined only up to a megabyte.
+pub(crate) const LARGE_EXTENT_BYTES: usize = CACHE_BYTES_MAX / 4;
 /// Memory overhead of a cache entry.
 const ENTRY_BYTES: usize = 160;
 
@@ -106,8 +112,55 @@ impl<'a> Extents<'a> {
     pub fn next_cached(&mut self) -> Result<Option<Bytes>, StorageError> {
         let Some((base_offset, batches)) = self.next_extent()? else { return Ok(None) };
         let batches = Bytes::copy_from_slice(batches);
-        self.cache.keep(self.partition, base_offset, batches.clone(), self.generation);
-        Ok(Some(batches))
+        Ok(Some(self.cache.keep_or_share(self.partition, base_offset, batches, self.generation)))
+    }
+}
+
+/// Extent that is too large for the cache.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LargeExtent {
+    pub base_offset: Offset,
+    pub bytes: usize,
+}
+
+impl LargeExtent {
+    /// Finds the first one that holds or follows `offset`, unless more than `within_bytes` precede it. Reads only
+    /// the blob index, which has the size of an extent from its first write on.
+    pub(crate) fn next(
+        rocks: &Rocks,
+        partition: PartitionId,
+        offset: Offset,
+        within_bytes: usize,
+    ) -> Option<Self> {
+        let mut iterator = blob_index::seek(rocks, partition, offset, true);
+        let mut passed_bytes = 0;
+        while passed_bytes <= within_bytes {
+            let (key, value) = iterator.item()?;
+            let Key::Extent { base_offset, .. } = Key::decode(&key[internal_key::PREFIX.len()..])? else {
+                return None;
+            };
+            let location = Location::decode(value)?;
+            let bytes = location.bytes as usize;
+            if location.end > offset && bytes > LARGE_EXTENT_BYTES {
+                return Some(Self { base_offset, bytes });
+            }
+
+            // The reader may skip most of an extent that starts before the offset.
+            if base_offset >= offset {
+                passed_bytes += bytes;
+            }
+            iterator.next();
+        }
+        None
+    }
+}
+
+/// Owner of the bytes of a large extent, which the cache refers to weakly.
+struct SharedExtent(Arc<Bytes>);
+
+impl AsRef<[u8]> for SharedExtent {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
     }
 }
 
@@ -121,6 +174,8 @@ struct Entries {
     /// Keys in insertion order. May contain removed keys and duplicates.
     order: VecDeque<(PartitionId, Offset)>,
     bytes: usize,
+    /// Large extents. They stay in memory only while a reader holds them, and do not count in `bytes`.
+    shared: BTreeMap<(PartitionId, Offset), Weak<Bytes>>,
     generation: u64,
     /// True if an extent was added since [`ExtentCache::expire`].
     has_grown: bool,
@@ -130,8 +185,15 @@ impl ExtentCache {
     /// Returns the last cached extent that starts at or before `offset`.
     pub fn at(&self, partition: PartitionId, offset: Offset) -> Option<Bytes> {
         let cache = self.0.lock();
-        let (_, extent) = cache.extents.range((partition, 0)..=(partition, offset)).next_back()?;
-        Some(extent.clone())
+        let range = (partition, 0)..=(partition, offset);
+        let cached = cache.extents.range(range.clone()).next_back();
+        if let Some((key, shared)) = cache.shared.range(range).next_back()
+            && cached.is_none_or(|(cached_key, _)| cached_key < key)
+            && let Some(extent) = shared.upgrade()
+        {
+            return Some(Bytes::from_owner(SharedExtent(extent)));
+        }
+        cached.map(|(_, extent)| extent.clone())
     }
 
     /// Removes the extents of a partition. The writer calls this when they changed, before it completes the
@@ -145,6 +207,7 @@ impl ExtentCache {
         for key in keys {
             cache.remove(key);
         }
+        cache.shared.retain(|(owner, _), _| *owner != partition);
     }
 
     /// Removes everything, also what readers are about to add.
@@ -154,8 +217,10 @@ impl ExtentCache {
     }
 
     pub(crate) fn expire(&self) {
-        if !std::mem::take(&mut self.0.lock().has_grown) {
-            self.clear();
+        let mut cache = self.0.lock();
+        if !std::mem::take(&mut cache.has_grown) {
+            let shared = std::mem::take(&mut cache.shared);
+            *cache = Entries { shared, generation: cache.generation + 1, ..Entries::default() };
         }
     }
 
@@ -163,9 +228,36 @@ impl ExtentCache {
         self.0.lock().generation
     }
 
+    /// Caches or shares an extent that was read in `generation`. Returns the buffer that the reader has to use.
+    pub(crate) fn keep_or_share(
+        &self,
+        partition: PartitionId,
+        base_offset: Offset,
+        batches: Bytes,
+        generation: u64,
+    ) -> Bytes {
+        if batches.len() <= LARGE_EXTENT_BYTES {
+            self.keep(partition, base_offset, batches.clone(), generation);
+            return batches;
+        }
+
+        let mut cache = self.0.lock();
+        if cache.generation != generation {
+            return batches;
+        }
+        cache.shared.retain(|_, extent| extent.strong_count() > 0);
+
+        // Another reader may have loaded it at the same time.
+        let key = (partition, base_offset);
+        let known = cache.shared.get(&key).and_then(Weak::upgrade);
+        let extent = known.unwrap_or_else(|| Arc::new(batches));
+        cache.shared.insert(key, Arc::downgrade(&extent));
+        Bytes::from_owner(SharedExtent(extent))
+    }
+
     pub fn keep(&self, partition: PartitionId, base_offset: Offset, batches: Bytes, generation: u64) {
         let mut cache = self.0.lock();
-        if cache.generation != generation || batches.len() > CACHE_BYTES_MAX / 4 {
+        if cache.generation != generation || batches.len() > LARGE_EXTENT_BYTES {
             return;
         }
         let key = (partition, base_offset);
@@ -221,6 +313,35 @@ mod tests {
         assert!(cache.0.lock().bytes <= CACHE_BYTES_MAX);
         cache.keep(ONE, 0, extent(CACHE_BYTES_MAX), 0);
         assert_eq!(cache.at(ONE, 0), None, "too large for the cache");
+    }
+
+    #[test]
+    fn a_large_extent_is_shared_while_a_reader_holds_it() {
+        let cache = ExtentCache::default();
+        cache.keep(ONE, 0, extent(10), 0);
+        let first = cache.keep_or_share(ONE, 10, extent(CACHE_BYTES_MAX), 0);
+        let second = cache.keep_or_share(ONE, 10, extent(CACHE_BYTES_MAX), 0);
+        assert_eq!(first.as_ptr(), second.as_ptr());
+        assert_eq!(cache.at(ONE, 9), Some(extent(10)));
+
+        drop(first);
+        cache.expire();
+        cache.expire();
+        assert_eq!(cache.at(ONE, 10).map(|extent| extent.as_ptr()), Some(second.as_ptr()));
+
+        drop(second);
+        assert!(cache.at(ONE, 10).is_none());
+    }
+
+    #[test]
+    fn a_large_extent_is_not_shared_after_a_change() {
+        for change in [|cache: &ExtentCache| cache.invalidate(ONE), ExtentCache::clear] {
+            let cache = ExtentCache::default();
+            let _held = cache.keep_or_share(ONE, 0, extent(CACHE_BYTES_MAX), 0);
+            change(&cache);
+            let _outdated = cache.keep_or_share(ONE, 0, extent(CACHE_BYTES_MAX), 0);
+            assert!(cache.at(ONE, 0).is_none());
+        }
     }
 
     #[test]

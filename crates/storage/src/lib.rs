@@ -85,6 +85,8 @@ use disk_space::DiskSpace;
 pub use disk_space::Purpose;
 pub use extents::Extents;
 #[doc(hidden)]
+pub use extents::LargeExtent;
+#[doc(hidden)]
 pub use file_check::FileCheck;
 pub use file_part::FilePart;
 pub use group_commit::GroupCommit;

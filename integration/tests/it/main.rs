@@ -57,6 +57,7 @@ mod registry_clients;
 mod release_upgrade;
 mod schema_registry;
 mod secured;
+mod slow_clients;
 mod sql;
 mod stored_data;
 mod sweep;

@@ -333,6 +333,65 @@ async fn fetches_in_a_fixed_order_serve_all_partitions() {
     server.stop().await;
 }
 
+#[tokio::test]
+async fn no_partition_starves_behind_a_batch_above_the_limit_of_a_response() {
+    const LARGE: usize = 6_400_000;
+    const FETCHES: i64 = 20;
+    let server = Server::start().await;
+    let mut client = server.connect().await;
+    for (sizes, partition_max) in
+        [([10, LARGE, LARGE], UNLIMITED), ([LARGE, 10, 10], UNLIMITED), ([LARGE, 10, 10], 1 << 20)]
+    {
+        let topic = client.create_topic(3, &[("max.message.bytes", "8000000")]).await;
+        let batches = sizes.map(|bytes| batch(&[&"a".repeat(bytes)]));
+        for (partition, records) in (0..).zip(&batches) {
+            assert_eq!(client.produce(9, &topic, partition, Some(records.clone())).await.error_code, 0);
+        }
+
+        let mut offsets = [0; 3];
+        while offsets.contains(&0) {
+            assert!(offsets[0] < FETCHES, "{sizes:?}: {offsets:?}");
+            let limited = |(index, offset)| wanted(index, offset).with_partition_max_bytes(partition_max);
+            let answer =
+                client.call(12, &request(12, &topic, (0..).zip(offsets).map(limited).collect())).await;
+            assert!(!base_offsets(&answer.responses[0].partitions[0]).is_empty());
+            for (partition, offset) in answer.responses[0].partitions.iter().zip(&mut offsets) {
+                *offset = base_offsets(partition).last().map_or(*offset, |last| last + 1);
+            }
+            // The first partition has a record for every fetch.
+            assert_eq!(client.produce(9, &topic, 0, Some(batches[0].clone())).await.error_code, 0);
+        }
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn only_the_first_batch_exceeds_the_limits_of_the_client() {
+    let server = Server::start().await;
+    let mut client = server.connect().await;
+    let topic = client.create_topic(2, &[("max.message.bytes", "8000000")]).await;
+    let records = batch(&[&"a".repeat(6_400_000)]);
+    for partition in 0..2 {
+        assert_eq!(client.produce(9, &topic, partition, Some(records.clone())).await.error_code, 0);
+    }
+
+    let size = i32::try_from(records.len()).unwrap();
+    for (partition_max, response_max, expected) in [
+        (size, 2 * size, [1, 1]),
+        (size - 1, UNLIMITED, [1, 0]),
+        (size, 2 * size - 1, [1, 0]),
+        (1, 1, [1, 0]),
+    ] {
+        let partitions = [0, 1].map(|index| wanted(index, 0).with_partition_max_bytes(partition_max));
+        let answer =
+            client.call(12, &request(12, &topic, partitions.into()).with_max_bytes(response_max)).await;
+        let counts: Vec<_> =
+            answer.responses[0].partitions.iter().map(|partition| base_offsets(partition).len()).collect();
+        assert_eq!(counts, expected, "{partition_max} {response_max}");
+    }
+    server.stop().await;
+}
+
 /// Next request of a session, without changes.
 fn next(session_id: i32, epoch: i32) -> FetchRequest {
     FetchRequest::default()

@@ -330,6 +330,20 @@ async fn the_next_member_sees_that_offsets_were_reset_or_deleted() {
 }
 
 #[tokio::test]
+async fn a_batch_above_the_limit_of_a_response_is_delivered() {
+    let server = Server::with(&[("message.max.bytes", "8000000")]).await;
+    let mut client = server.connect().await;
+    let group = Group::new(&mut client, 1).await;
+    let value = "a".repeat(6_400_000);
+    produce(&mut client, &group.topic, &[&value]).await;
+
+    let fetched = group.member().get(&mut client, &[0]).await;
+    assert_eq!(ranges(&fetched), [(0, 0, 1)]);
+    assert!(fetched.records.len() > value.len() && BatchView::first(&fetched.records).unwrap().crc_matches());
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn a_partition_above_its_share_of_the_response_satisfies_min_bytes() {
     let server = Server::start().await;
     let mut client = server.connect().await;

@@ -6,6 +6,7 @@ mod checkpoint;
 mod damage;
 mod flips;
 mod full;
+mod large_batches;
 mod model;
 mod producers;
 mod read;

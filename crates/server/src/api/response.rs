@@ -10,6 +10,8 @@ use klamm_base::metrics::Fetcher;
 use klamm_protocol::header::{RequestHeader, encode_response_header, response_header_size};
 use klamm_protocol::messages::Response;
 use klamm_protocol::removed::Translation;
+use klamm_protocol::schema::Schema;
+use klamm_protocol::wire::{self, Form};
 
 const FETCH: i16 = 1;
 const API_VERSIONS: i16 = 18;
@@ -54,6 +56,28 @@ impl Encoded {
             fetcher: None,
             muted_ms: 0,
         })
+    }
+
+    /// Like [`Self::response`], but does not copy the field of the response that is the buffer `shared`.
+    pub(super) fn response_around<R: Schema>(
+        header: &RequestHeader,
+        response: &R,
+        shared: &Bytes,
+    ) -> Result<Self, Disconnect> {
+        let key = header.api_key;
+        let version = header.api_version;
+        let failed = |reason: String| Disconnect::unencodable(format!("api key {key}: {reason}"));
+        let body_bytes = Schema::size(response, version).map_err(|error| failed(error.to_string()))?;
+        let bytes = response_header_size(key, version) + body_bytes;
+        let length = i32::try_from(bytes).map_err(|_| failed(format!("{bytes} bytes")))?;
+
+        let mut sink = SplitSink { shared, pieces: Vec::new(), last: BytesMut::new() };
+        sink.last.put_i32(length);
+        encode_response_header(&mut sink.last, key, version, header.correlation_id);
+        let form = Form { version, flexible: version >= R::FLEXIBLE_SINCE };
+        response.write(&mut sink, form).map_err(|error| failed(error.to_string()))?;
+        sink.pieces.push(sink.last.freeze());
+        Ok(Self::from_pieces(sink.pieces))
     }
 
     /// Creates a response from encoded pieces: length, header and body.
@@ -190,6 +214,11 @@ impl Encoded {
         if position == 0 { Some(&self.head) } else { self.rest.get(position - 1).and_then(Chunk::memory) }
     }
 
+    /// True if the response holds large batches.
+    pub(crate) fn has_leases(&self) -> bool {
+        self.held.as_ref().is_some_and(|held| !held.leases.is_empty())
+    }
+
     /// Takes the memory that has to be held until the response is sent.
     pub(crate) fn take_held(&mut self) -> Option<UnsentBytes> {
         self.held.take()
@@ -198,6 +227,23 @@ impl Encoded {
     /// Returns the chunks in order.
     pub(crate) fn into_chunks(self) -> impl Iterator<Item = Chunk> {
         std::iter::once(self.head.into()).chain(self.rest)
+    }
+}
+
+/// Encoded bytes, among which one buffer is a piece of its own.
+struct SplitSink<'a> {
+    shared: &'a Bytes,
+    pieces: Vec<Bytes>,
+    last: BytesMut,
+}
+
+impl wire::Sink for SplitSink<'_> {
+    fn put(&mut self, bytes: &[u8]) {
+        if std::ptr::eq(bytes, &self.shared[..]) {
+            self.pieces.extend([self.last.split().freeze(), self.shared.clone()]);
+        } else {
+            self.last.extend_from_slice(bytes);
+        }
     }
 }
 
@@ -245,7 +291,27 @@ fn after_api_versions(version: i16, mut body: &[u8]) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::api::{advertised, throttled_default};
+    use klamm_protocol::messages::ShareFetchResponse;
+    use klamm_protocol::messages::share_fetch::{ShareFetchPartitionData, ShareFetchableTopicResponse};
+
+    #[test]
+    fn a_shared_buffer_is_not_copied() {
+        let shared = Bytes::from(vec![7; 1_000]);
+        let partition = |records| ShareFetchPartitionData { records, ..ShareFetchPartitionData::default() };
+        let partitions =
+            vec![partition(shared.slice(..10)), partition(shared.clone()), partition(Bytes::new())];
+        let topic = ShareFetchableTopicResponse { partitions, ..ShareFetchableTopicResponse::default() };
+        let response = ShareFetchResponse { responses: vec![topic], ..ShareFetchResponse::default() };
+        let header = RequestHeader { api_key: 78, api_version: 2, correlation_id: 9, client_id: None };
+
+        let mut split = Encoded::response_around(&header, &response, &shared).expect("it is valid");
+        let mut whole = Encoded::response(&header, &response).expect("it is valid");
+        assert_eq!(split.chunk(2).map(|chunk| chunk.as_ptr()), Some(shared.as_ptr()));
+        assert!(split.set_throttle_ms(78, 2, 5) && whole.set_throttle_ms(78, 2, 5));
+        assert_eq!(split.into_frame(), whole.into_frame());
+    }
 
     #[test]
     fn finds_the_throttle_time_in_all_responses() {

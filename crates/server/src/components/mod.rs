@@ -153,7 +153,7 @@ async fn open_in_order(
         telemetry: Arc::new(Telemetry::new(usize::try_from(config.telemetry_max_bytes).unwrap_or(0))),
         clock,
         fetch_sessions: FetchSessions::new(sessions),
-        fetch_bounds: FetchBounds::default(),
+        fetch_bounds: FetchBounds::new(klamm_base::platform::memory_limit()),
         producer_ids: transactions.producer_ids,
         quotas,
         certificates,

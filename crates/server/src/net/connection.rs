@@ -23,6 +23,7 @@ use super::codec::{FrameCodec, FrameError, Frames, Inbound, other_protocol};
 use super::listener::NetOptions;
 use super::login;
 use super::outbox::{ClientWriter, MeasuredRequest, Outbox};
+use super::pace::{self, Pace};
 use super::request_memory::TakenMemory;
 use crate::api::{
     ApiEntry, Connection, Context, Disconnect, Encoded, GroupCommit, Metered, Request, Running, dispatch,
@@ -105,6 +106,9 @@ fn finish(connection: &Connection, broker: &BrokerHandles, ended: Result<End, Fa
             FrameError::Length(bytes, bytes_max).to_string()
         }
         Err(Failure::Unanswered(reason)) => reason.to_string(),
+        Err(Failure::Stalled(transfer)) => {
+            format!("the client has stalled while {transfer}, and others need the memory")
+        }
     };
     let now_ms = broker.clock.monotonic_ms();
     if let Some(more) = broker.logins.failures.count(FailureKind::Request, peer.ip(), now_ms) {
@@ -129,6 +133,8 @@ enum Failure {
     TooLarge(i32, usize),
     /// A valid request got no response.
     Unanswered(Disconnect),
+    /// What a client was doing when it had to give up its memory.
+    Stalled(&'static str),
 }
 
 impl From<io::Error> for Failure {
@@ -213,6 +219,8 @@ struct Session {
     /// Serial request that waits until `in_flight` is empty.
     waiting: Option<PendingRequest>,
     outbox: Outbox,
+    /// Speed at which the client reads, while the outbox has large batches.
+    download: Option<Pace>,
     /// Memory for the frame that is being read, is in `waiting`, or has batches that are not queued yet.
     memory: TakenMemory,
     /// Pending wait for that memory; nothing is read until it completes.
@@ -243,6 +251,7 @@ impl Session {
             in_flight: VecDeque::with_capacity(1),
             waiting: None,
             outbox: Outbox::new(is_buffered),
+            download: None,
             memory: TakenMemory::default(),
             taking: None,
             admitting: None,
@@ -308,9 +317,17 @@ impl Session {
                     Some(Inbound::Announced(bytes)) => self.announced(bytes, &frames.buffer),
                     Some(Inbound::Frame(frame)) => self.received(frame)?,
                 },
-                written = self.outbox.write(&mut writer, &metrics), if !self.outbox.is_empty() => written?,
+                written = self.outbox.write(&mut writer, &metrics), if !self.outbox.is_empty() => {
+                    written?;
+                    self.download.take_if(|_| self.outbox.reservations().next().is_none());
+                }
                 () = gathered(&mut self.gathering) => self.gathering = None,
-                () = self.memory.expire(), if self.admitting.is_none() && !is_queuing => {}
+                () = self.memory.tick(), if self.admitting.is_none() && !is_queuing => {
+                    if self.memory.must_yield(frames.buffer.len()) {
+                        return Err(Failure::Stalled("sending a large request"));
+                    }
+                }
+                () = pace::tick(self.download.as_mut()) => self.check_download()?,
                 () = unmuted(&clock, self.muted_until_ms) => self.muted_until_ms = None,
                 _ = self.broker.caught_up.wait(), if !self.broker.caught_up.initialized() => {}
                 () = ending.cancelled(), if self.reading_ended.is_none() => {
@@ -324,6 +341,14 @@ impl Session {
                 },
             }
         }
+    }
+
+    fn check_download(&mut self) -> Result<(), Failure> {
+        let Some(pace) = &mut self.download else { return Ok(()) };
+        if pace.must_yield(self.outbox.written(), self.outbox.reservations()) {
+            return Err(Failure::Stalled("receiving a large batch"));
+        }
+        Ok(())
     }
 
     /// Takes the handshake of a re-authentication, once all earlier responses are written.
@@ -492,6 +517,9 @@ impl Session {
                     response = response.translated(answered.api.key, answered.sent_version)?;
                 }
                 self.mute(response.muted_ms());
+                if response.has_leases() {
+                    self.download.get_or_insert_with(|| Pace::of_download(self.outbox.written()));
+                }
                 self.outbox.push(response, answered.measured());
             }
             None => answered.measured().observe(&self.broker.metrics),

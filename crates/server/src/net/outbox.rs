@@ -12,6 +12,7 @@ use tokio::net::tcp::OwnedWriteHalf;
 use crate::api::{ApiEntry, Chunk, Encoded, FilePart};
 use crate::node::fetch_bounds::UnsentBytes;
 use klamm_base::metrics::{Fetcher, Metrics, RequestTimes};
+use klamm_log::Reservation;
 
 /// Chunks per write. Operating systems accept up to 1024, but the gain ends long before.
 const CHUNKS_PER_WRITE_MAX: usize = 64;
@@ -68,13 +69,19 @@ impl MeasuredRequest {
 struct Unwritten {
     measured: MeasuredRequest,
     /// Memory that the response holds until it is written.
-    _held: Option<UnsentBytes>,
+    held: Option<UnsentBytes>,
     /// Positions of its first byte and of the byte after its last one, counted over all responses.
     start: u64,
     end: u64,
     pushed: Instant,
     /// Start of the write that included its first byte.
     begun: Option<Instant>,
+}
+
+impl Unwritten {
+    fn reservations(&self) -> impl Iterator<Item = &Reservation> {
+        self.held.iter().flat_map(|held| &held.leases).map(|lease| &lease.reservation)
+    }
 }
 
 /// Encoded responses that wait to be written. Several small ones are sent with one system call.
@@ -106,6 +113,16 @@ impl Outbox {
         self.pushed - self.written
     }
 
+    /// Memory of the large batches that wait to be written.
+    pub(super) fn reservations(&self) -> impl Iterator<Item = &Reservation> {
+        self.unwritten.iter().flat_map(Unwritten::reservations)
+    }
+
+    /// Number of bytes that were ever written.
+    pub(super) fn written(&self) -> u64 {
+        self.written
+    }
+
     /// Appends a response.
     pub(super) fn push(&mut self, mut response: Encoded, measured: MeasuredRequest) {
         let measured = MeasuredRequest { fetcher: response.fetcher(), ..measured };
@@ -119,7 +136,7 @@ impl Outbox {
         }
         self.unwritten.push_back(Unwritten {
             measured,
-            _held: held,
+            held,
             start,
             end: self.pushed,
             pushed: Instant::now(),

@@ -4,136 +4,101 @@
 //! the writer's queue, which has a limit of its own. Only Produce requests wait for the memory of Produce requests, so neither
 //! elections nor replication depend on what producers upload.
 
-use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::ApiKey;
-use tokio::sync::{Mutex, Notify};
-use tokio::time::Sleep;
 
-/// Time after which a request that its client holds up stops counting against a soft limit.
-const LEASE: Duration = Duration::from_secs(1);
+use super::pace::{self, Pace};
+use klamm_log::{MemoryPool, Reservation};
+
 /// Requests up to this size bypass the limit, so that they do not queue behind slow uploads. Their sockets buffer more.
 const SMALL_BYTES: usize = 64 << 10;
 
-/// Memory for requests. As in Kafka (`SimpleMemoryPool`, not strict), a request is admitted while any memory is left, so that
-/// one larger than the whole limit can be served.
+/// Requests of other nodes that can be large. By default they wait for no client.
+const CLUSTER_APIS: [ApiKey; 8] = [
+    ApiKey::Fetch,
+    ApiKey::OffsetForLeaderEpoch,
+    ApiKey::WriteTxnMarkers,
+    ApiKey::AlterPartition,
+    ApiKey::Envelope,
+    ApiKey::BrokerRegistration,
+    ApiKey::BrokerHeartbeat,
+    ApiKey::AssignReplicasToDirs,
+];
+
+/// Memory for requests.
 #[derive(Clone, Debug)]
 pub struct RequestMemory {
-    produce: Option<Arc<Pool>>,
-    others: Option<Arc<Pool>>,
-}
-
-#[derive(Debug)]
-struct Pool {
-    available_bytes: parking_lot::Mutex<i64>,
-    /// Held by the first request that waits. The lock is fair, so none starves.
-    turn: Mutex<()>,
-    freed: Notify,
-    is_soft: bool,
-}
-
-impl Pool {
-    fn new(bytes_max: i64, is_soft: bool) -> Option<Arc<Self>> {
-        let (available_bytes, turn) = (parking_lot::Mutex::new(bytes_max), Mutex::new(()));
-        (bytes_max > 0).then(|| Arc::new(Self { available_bytes, turn, freed: Notify::new(), is_soft }))
-    }
-
-    async fn take(&self, bytes: i64) {
-        let _turn = self.turn.lock().await;
-        while *self.available_bytes.lock() <= 0 {
-            self.freed.notified().await;
-        }
-        *self.available_bytes.lock() -= bytes;
-    }
+    produce: Option<Arc<MemoryPool>>,
+    others: Option<Arc<MemoryPool>>,
+    is_default: bool,
 }
 
 impl RequestMemory {
-    /// Creates the limit of `queued.max.request.bytes`; unlimited if `bytes_max` is not positive.
+    /// Creates the limit of `queued.max.request.bytes`; unlimited if `bytes_max` is not positive. As in Kafka, a
+    /// request keeps its memory however slow its client is.
     pub fn new(bytes_max: i64) -> Self {
-        Self { produce: Pool::new(bytes_max, false), others: Pool::new(bytes_max, false) }
+        let pool = || usize::try_from(bytes_max).ok().filter(|bytes| *bytes > 0).map(MemoryPool::new);
+        Self { produce: pool(), others: pool(), is_default: false }
     }
 
-    /// Creates a limit that is safe as a default: it applies only to Produce requests, and stalled clients cannot keep the memory.
-    pub fn soft(bytes_max: i64) -> Self {
-        Self { produce: Pool::new(bytes_max, true), others: None }
+    /// Creates a limit that is safe as a default: slow clients have a share of their own, and stalled ones cannot keep it.
+    pub fn by_default(bytes_max: i64) -> Self {
+        Self { is_default: true, ..Self::new(bytes_max) }
     }
 
     /// Waits for the memory of a frame of `bytes`; `None` if no limit applies to it. `read` is what has arrived of it.
     pub(super) fn take(&self, bytes: usize, read: &[u8]) -> Option<BoxFuture<'static, TakenMemory>> {
-        let is_produce = read.starts_with(&(ApiKey::Produce as i16).to_be_bytes());
-        let pool = if is_produce { &self.produce } else { &self.others };
-        let pool = Arc::clone(pool.as_ref().filter(|_| bytes > SMALL_BYTES)?);
-        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
-        Some(Box::pin(async move {
-            pool.take(bytes).await;
-            TakenMemory(Some(Taken { pool, bytes, lease: None }))
-        }))
+        let is_api = |api: ApiKey| read.starts_with(&(api as i16).to_be_bytes());
+        if bytes <= SMALL_BYTES || (self.is_default && CLUSTER_APIS.into_iter().any(is_api)) {
+            return None;
+        }
+
+        let pool = if is_api(ApiKey::Produce) { self.produce.clone()? } else { self.others.clone()? };
+        let pace = self.is_default.then(Pace::of_upload);
+        Some(Box::pin(async move { TakenMemory { reservation: Some(pool.reserve(bytes).await), pace } }))
     }
 }
 
 /// Memory of one request, returned on drop.
 #[derive(Debug, Default)]
-pub(super) struct TakenMemory(Option<Taken>);
-
-#[derive(Debug)]
-struct Taken {
-    pool: Arc<Pool>,
-    bytes: i64,
-    lease: Option<Pin<Box<Sleep>>>,
+pub(super) struct TakenMemory {
+    reservation: Option<Reservation>,
+    pace: Option<Pace>,
 }
 
 impl TakenMemory {
-    /// Returns memory of a soft limit [`LEASE`] after the first call. Waits forever if there is none. Cancel safe.
-    pub(super) async fn expire(&mut self) {
-        let Some(taken) = self.0.as_mut().filter(|taken| taken.pool.is_soft) else {
-            return std::future::pending().await;
-        };
-        taken.lease.get_or_insert_with(|| Box::pin(tokio::time::sleep(LEASE))).await;
-        self.release();
+    /// Waits until [`Self::must_yield`] is due. Cancel safe.
+    pub(super) async fn tick(&mut self) {
+        pace::tick(self.pace.as_mut()).await;
+    }
+
+    /// True if the connection has to close, given the bytes that have arrived of its frame.
+    pub(super) fn must_yield(&mut self, received_bytes: usize) -> bool {
+        self.pace.as_mut().is_some_and(|pace| pace.must_yield(received_bytes as u64, &self.reservation))
     }
 
     pub(super) fn release(&mut self) {
-        self.0 = None;
-    }
-}
-
-impl Drop for Taken {
-    fn drop(&mut self) {
-        *self.pool.available_bytes.lock() += self.bytes;
-        self.pool.freed.notify_one();
+        *self = Self::default();
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use futures_util::FutureExt as _;
 
     use super::*;
 
     const PRODUCE: &[u8] = &[0, 0];
     const FETCH: &[u8] = &[0, 1];
+    const METADATA: &[u8] = &[0, 3];
+    const BYTES: usize = 900_000;
 
-    /// Asks for 900 kB.
     fn take(memory: &RequestMemory, read: &[u8]) -> BoxFuture<'static, TakenMemory> {
-        memory.take(900_000, read).expect("a limit")
-    }
-
-    #[tokio::test]
-    async fn requests_wait_in_order_while_no_memory_is_left() {
-        for kind in [PRODUCE, FETCH] {
-            let memory = RequestMemory::new(100);
-            let large = take(&memory, kind).await;
-            let (mut first, mut second) = (take(&memory, kind), take(&memory, kind));
-            assert!(first.as_mut().now_or_never().is_none() && second.as_mut().now_or_never().is_none());
-            drop(large);
-            assert!(take(&memory, kind).now_or_never().is_none(), "a new request overtakes");
-            assert!(second.as_mut().now_or_never().is_none());
-            assert!(first.now_or_never().is_some());
-            assert!(second.now_or_never().is_some());
-        }
+        memory.take(BYTES, read).expect("a limit")
     }
 
     #[test]
@@ -142,23 +107,41 @@ mod tests {
             (RequestMemory::new(-1), usize::MAX, PRODUCE),
             (RequestMemory::new(100), SMALL_BYTES, PRODUCE),
             (RequestMemory::new(100), SMALL_BYTES, FETCH),
-            (RequestMemory::soft(100), SMALL_BYTES, PRODUCE),
-            (RequestMemory::soft(100), usize::MAX, FETCH),
+            (RequestMemory::by_default(100), SMALL_BYTES, PRODUCE),
+            (RequestMemory::by_default(100), usize::MAX, FETCH),
         ] {
             assert!(memory.take(bytes, kind).is_none(), "{memory:?} {bytes} {kind:?}");
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_stalled_client_keeps_only_memory_of_a_hard_limit() {
-        for (memory, is_returned) in [(RequestMemory::soft(100), true), (RequestMemory::new(100), false)] {
-            let mut stalled = take(&memory, PRODUCE).await;
-            // A trickle of bytes interrupts the wait, but does not renew the lease.
-            for _ in 0..2 {
-                assert!(take(&memory, PRODUCE).now_or_never().is_none());
-                let _ = tokio::time::timeout(LEASE * 2 / 3, stalled.expire()).await;
+    async fn a_stalled_client_keeps_the_memory_of_a_configured_limit() {
+        let memory = RequestMemory::new(100);
+        for kind in [PRODUCE, FETCH] {
+            let mut stalled = take(&memory, kind).await;
+            assert!(tokio::time::timeout(Duration::from_secs(60), stalled.tick()).await.is_err());
+            assert!(take(&memory, kind).now_or_never().is_none());
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn by_default_slow_clients_get_a_limited_share_that_stalled_ones_give_up() {
+        let memory = RequestMemory::by_default(900_000);
+        for kind in [PRODUCE, METADATA] {
+            let mut slow = Vec::new();
+            for _ in 0..3 {
+                let mut taken = take(&memory, kind).now_or_never().expect("slow clients delay nobody");
+                taken.tick().await;
+                assert!(!taken.must_yield(BYTES / 2));
+                slow.push(taken);
             }
-            assert_eq!(take(&memory, PRODUCE).now_or_never().is_some(), is_returned);
+
+            let mut waiting = take(&memory, kind);
+            assert!(waiting.as_mut().now_or_never().is_none());
+            assert!(!slow[0].must_yield(BYTES - 1));
+            assert!(slow[1].must_yield(BYTES / 2));
+            slow[1].release();
+            assert!(waiting.now_or_never().is_some());
         }
     }
 }

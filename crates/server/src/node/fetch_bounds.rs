@@ -5,40 +5,68 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// Maximum size of record batches in all unsent responses. It limits the memory that slow consumers can use for old
-/// records. Batches that several consumers get count for each of them.
+use klamm_base::metrics::Fetcher;
+use klamm_log::{BatchLease, LargeBatches};
+
+/// Maximum size of the records in memory that the unsent responses of consumers hold without a lease. Batches that
+/// several consumers get count for each of them. Followers have as much again, so that they do not depend on consumers.
 const IN_FLIGHT_BYTES_MAX: usize = 24 << 20;
 /// A response can use at most this part of the remaining bytes, so that a few do not take all.
 const RESPONSE_FRACTION: usize = 4;
 /// Size that every response can have, however many others there are.
-const RESPONSE_BYTES_MIN: usize = 64 << 10;
+pub(crate) const RESPONSE_BYTES_MIN: usize = 64 << 10;
 /// Number of concurrent fetches that read from disk. More would not be faster, and each needs a thread.
 const STORE_READS_MAX: usize = 4;
+/// Batches that exceed a response may take this fraction of the memory limit, up to a maximum.
+const LARGE_BATCHES_DIVISOR: u64 = 16;
+const LARGE_BATCHES_BYTES_MAX: usize = 64 << 20;
 
 /// State of the limits.
 #[derive(Debug)]
 pub(crate) struct FetchBounds {
-    in_flight: Arc<AtomicUsize>,
+    to_consumers: Arc<AtomicUsize>,
+    to_followers: Arc<AtomicUsize>,
     store_reads: Semaphore,
-}
-
-impl Default for FetchBounds {
-    fn default() -> Self {
-        Self { in_flight: Arc::default(), store_reads: Semaphore::new(STORE_READS_MAX) }
-    }
+    pub(crate) large_batches: Arc<LargeBatches>,
 }
 
 impl FetchBounds {
+    /// Creates the limits for a process that may use this much memory.
+    pub(crate) fn new(memory_limit: Option<u64>) -> Self {
+        let large_bytes = memory_limit.and_then(|limit| usize::try_from(limit / LARGE_BATCHES_DIVISOR).ok());
+        Self {
+            to_consumers: Arc::default(),
+            to_followers: Arc::default(),
+            store_reads: Semaphore::new(STORE_READS_MAX),
+            large_batches: LargeBatches::new(large_bytes.unwrap_or(usize::MAX).min(LARGE_BATCHES_BYTES_MAX)),
+        }
+    }
+
+    fn in_flight(&self, fetcher: Fetcher) -> &Arc<AtomicUsize> {
+        match fetcher {
+            Fetcher::Consumer => &self.to_consumers,
+            Fetcher::Follower => &self.to_followers,
+        }
+    }
+
     /// Returns the number of record bytes that a new response can contain.
-    pub(crate) fn response_bytes_max(&self) -> usize {
-        let left = IN_FLIGHT_BYTES_MAX.saturating_sub(self.in_flight.load(Ordering::Relaxed));
+    pub(crate) fn response_bytes_max(&self, fetcher: Fetcher) -> usize {
+        let left = IN_FLIGHT_BYTES_MAX.saturating_sub(self.in_flight(fetcher).load(Ordering::Relaxed));
         (left / RESPONSE_FRACTION).max(RESPONSE_BYTES_MIN)
     }
 
-    /// Counts the bytes of a response until the returned value is dropped.
-    pub(crate) fn hold(&self, bytes: usize) -> UnsentBytes {
-        self.in_flight.fetch_add(bytes, Ordering::Relaxed);
-        UnsentBytes { in_flight: Arc::clone(&self.in_flight), bytes }
+    /// Counts a response until the returned value is dropped. `memory_bytes` includes the leased batches.
+    pub(crate) fn hold(
+        &self,
+        fetcher: Fetcher,
+        memory_bytes: usize,
+        leases: Vec<Arc<BatchLease>>,
+    ) -> UnsentBytes {
+        let leased_bytes: usize = leases.iter().map(|lease| lease.batch.len()).sum();
+        let bytes = memory_bytes.saturating_sub(leased_bytes);
+        let in_flight = Arc::clone(self.in_flight(fetcher));
+        in_flight.fetch_add(bytes, Ordering::Relaxed);
+        UnsentBytes { in_flight, bytes, leases }
     }
 
     /// Waits for permission to read from disk.
@@ -48,11 +76,12 @@ impl FetchBounds {
     }
 }
 
-/// Bytes of an unsent response.
+/// Memory of an unsent response.
 #[derive(Debug)]
 pub(crate) struct UnsentBytes {
     in_flight: Arc<AtomicUsize>,
     bytes: usize,
+    pub(crate) leases: Vec<Arc<BatchLease>>,
 }
 
 impl Drop for UnsentBytes {
@@ -66,16 +95,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn responses_shrink_while_others_are_unsent() {
-        let bounds = FetchBounds::default();
+    fn responses_shrink_while_others_of_their_kind_are_unsent() {
+        let bounds = FetchBounds::new(None);
         let mut held = Vec::new();
         for _ in 0..1_000 {
-            held.push(bounds.hold(bounds.response_bytes_max()));
+            held.push(bounds.hold(
+                Fetcher::Consumer,
+                bounds.response_bytes_max(Fetcher::Consumer),
+                Vec::new(),
+            ));
         }
-        let in_flight = bounds.in_flight.load(Ordering::Relaxed);
+        let in_flight = bounds.to_consumers.load(Ordering::Relaxed);
         assert!(in_flight < IN_FLIGHT_BYTES_MAX + 1_000 * RESPONSE_BYTES_MIN, "{in_flight}");
-        assert_eq!(bounds.response_bytes_max(), RESPONSE_BYTES_MIN);
+        assert_eq!(bounds.response_bytes_max(Fetcher::Consumer), RESPONSE_BYTES_MIN);
+        assert_eq!(bounds.response_bytes_max(Fetcher::Follower), IN_FLIGHT_BYTES_MAX / RESPONSE_FRACTION);
+
         held.clear();
-        assert_eq!(bounds.response_bytes_max(), IN_FLIGHT_BYTES_MAX / RESPONSE_FRACTION);
+        assert_eq!(bounds.response_bytes_max(Fetcher::Consumer), IN_FLIGHT_BYTES_MAX / RESPONSE_FRACTION);
     }
 }

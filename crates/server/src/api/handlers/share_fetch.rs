@@ -18,7 +18,8 @@ use crate::api::throttle;
 use crate::node::resolve::{self, TopicRef};
 use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::{ApiError, ErrorCode};
-use klamm_log::Partition;
+use klamm_base::metrics::Fetcher;
+use klamm_log::{BatchLease, Partition};
 use klamm_metadata::Image;
 use klamm_protocol::header::RequestHeader;
 use klamm_protocol::messages::share_fetch::{
@@ -38,7 +39,8 @@ pub(in crate::api) async fn handle(
     header: &RequestHeader,
 ) -> Result<Encoded, Disconnect> {
     let subject = Subject { group: request.group_id.clone(), ..Subject::default() };
-    let mut response = match fetch(context, request, header.api_version).await {
+    let mut leases = Vec::new();
+    let mut response = match fetch(context, request, header.api_version, &mut leases).await {
         Ok(response) => response,
         Err(error) => ShareFetchResponse { error_code: error.code.code(), ..ShareFetchResponse::default() },
     };
@@ -47,14 +49,20 @@ pub(in crate::api) async fn handle(
     let bytes = partitions.map(|partition| partition.records.len()).sum();
     context.broker.activity.count_consumed(bytes);
     refusals::note::<ShareFetchRequest>(context, &subject, &response);
-    let held = context.broker.fetch_bounds.hold(bytes);
-    Ok(Encoded::response(header, &response)?.holding(held))
+
+    let encoded = match leases.first() {
+        Some(lease) => Encoded::response_around(header, &response, &lease.batch)?,
+        None => Encoded::response(header, &response)?,
+    };
+    Ok(encoded.holding(context.broker.fetch_bounds.hold(Fetcher::Consumer, bytes, leases)))
 }
 
+/// Adds the lease of a large batch in the response to `leases`.
 async fn fetch(
     context: &Context,
     mut request: ShareFetchRequest,
     version: i16,
+    leases: &mut Vec<Arc<BatchLease>>,
 ) -> Result<ShareFetchResponse, ApiError> {
     let member = share::member(context, request.group_id.as_deref(), request.member_id.as_deref())?;
     if request.is_renew_ack {
@@ -82,6 +90,7 @@ async fn fetch(
         let fetch = requested(context, &member, &request, &begun)?;
         shares.fetch(fetch).await
     };
+    leases.extend(fetched.iter().filter_map(|one| one.lease.clone()));
     let epoch = request.share_session_epoch;
     let mut response = response(context, &member, &begun.context, fetched)?;
     response.acquisition_lock_timeout_ms = share::lock_timeout_ms(context, &member);
@@ -179,8 +188,9 @@ fn requested(
     };
     let image = context.broker.metadata.image();
     let bytes = |bytes: i32| usize::try_from(bytes).unwrap_or(0);
+    let allowance = context.broker.fetch_bounds.response_bytes_max(Fetcher::Consumer);
     let bytes_max = bytes(request.max_bytes.min(context.broker.metadata.broker_config().fetch_max_bytes))
-        .min(context.broker.fetch_bounds.response_bytes_max())
+        .min(allowance)
         .min(throttle::fetch_bytes_max(context).unwrap_or(usize::MAX));
     // The session moves partitions that had records to the end, so that all get their turn.
     let targets = begun
@@ -197,6 +207,8 @@ fn requested(
         batch_size: request.batch_size,
         records_max: request.max_records,
         bytes_max,
+        free_bytes: allowance,
+        large_batches: Arc::clone(&context.broker.fetch_bounds.large_batches),
         bytes_min: bytes(request.min_bytes).min(bytes_max),
         wait_ms_max: request.max_wait_ms.into(),
         interrupt: context.interrupt.clone(),

@@ -8,7 +8,7 @@ use super::rig::{Replica, Rig, boundary};
 use crate::compaction::offset_map::{ENTRY_BYTES, MapBound};
 use crate::compaction::output::OutputBounds;
 use crate::compaction::pass::{Pass, PassSettings, PassState, Scope};
-use crate::read::{Budget, Sources};
+use crate::read::{ReadBudget, Sources};
 use crate::tests::NOW_MS;
 use crate::truncate::{Progress, Target};
 use crate::{ReadUpTo, Reason, RemoteStart};
@@ -130,7 +130,7 @@ async fn read(rig: &Rig, offset: Offset) {
     let Ok((mut read, end, version)) = log.readable(offset, ReadUpTo::LastStable) else { return };
     boundary().await;
     read.batches =
-        log.read_batches(offset..end, Budget::new(usize::MAX, true), Sources::All).unwrap().unwrap();
+        log.read_batches(offset..end, ReadBudget::new(usize::MAX, true), Sources::All).unwrap().unwrap();
     boundary().await;
     if log.complete_read(offset, &mut read, version).unwrap_or(false) {
         rig.model().ledger.check_read(&read, offset..end);

@@ -282,6 +282,7 @@ mod tests {
             stored_end: 10,
             cut_at: None,
             compacted: None,
+            is_oversized: false,
         };
         let rack = [None, Some("a".into())];
         let node = |id: i32| Node {

@@ -15,17 +15,17 @@
 //!   ([`Chunk::File`]). Reads that may need the disk run on other threads, a few at a time. A waiting fetch only reads
 //!   partitions again that have changed. The size of all responses together is limited
 //!   ([`fetch_bounds`](crate::node::fetch_bounds)), so one may be smaller than the client allows. Its partitions then share
-//!   it ([`room`]).
+//!   it ([`room`]), and the first two that have records get a batch even if that exceeds it ([`reads`]).
 //! - Records in tiered storage are downloaded in the background. A fetch that has nothing else waits for them, for at
 //!   least `remote.fetch.max.wait.ms`. Followers get OFFSET_MOVED_TO_TIERED_STORAGE instead.
 
 mod activity;
 mod encode;
 mod quorum;
+mod reads;
 mod replica;
 mod room;
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -33,6 +33,7 @@ use futures_util::future::OptionFuture;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 pub(in crate::api) use self::quorum::is_quorum_fetch;
+use self::reads::{Budget, Reads};
 use self::replica::Reader;
 use self::room::Room;
 
@@ -48,10 +49,10 @@ use crate::node::fetch_session::{
 };
 use crate::node::resolve::{self, CurrentLeader, TopicRef};
 use klamm_base::clock::MonotonicClock as _;
-use klamm_base::error::ErrorCode;
-use klamm_base::metrics::{Fetcher, TopicMetrics};
+use klamm_base::error::{ApiError, ErrorCode};
+use klamm_base::metrics::TopicMetrics;
 use klamm_base::types::{Offset, ProducerId};
-use klamm_log::{FilePart, LogManager, Offsets, Partition, Read, ReadUpTo};
+use klamm_log::{FilePart, Offsets, Partition, Read, ReadUpTo};
 use klamm_metadata::Image;
 use klamm_protocol::batch::BatchView;
 use klamm_protocol::header::RequestHeader;
@@ -69,9 +70,6 @@ const CURRENT_LEADER_FROM: i16 = 16;
 
 /// Number of partitions that a fetch reads from disk at the same time. More were hardly faster, and cost CPU.
 const READS_TOGETHER_MAX: usize = 2;
-
-/// Maximum bytes that a fetch loads into the page cache at once. A slow disk needs a tenth of a second for it.
-const LOAD_BYTES_MAX: usize = 16 << 20;
 
 /// Approximate size of a response without partitions, and of a partition without records, for quotas.
 const RESPONSE_BYTES: usize = 20;
@@ -111,6 +109,8 @@ struct PartitionAnswer {
     cut_at: Option<usize>,
     /// Tagged field for a follower that fetches the compacted part of the log.
     compacted: Option<bytes::Bytes>,
+    /// True if the records are one batch beyond the limits, which takes no room from other partitions.
+    is_oversized: bool,
 }
 
 impl PartitionAnswer {
@@ -129,6 +129,7 @@ impl PartitionAnswer {
             stored_end: -1,
             cut_at: None,
             compacted: None,
+            is_oversized: false,
         }
     }
 
@@ -170,7 +171,7 @@ impl PartitionAnswer {
         let next_offset = || next_offset.or_else(|| Some(last_batch()?.last_offset() + 1));
         let has_more = || {
             if bytes == 0 {
-                return !budget.at_least_one_batch && target.requested.fetch_offset < end;
+                return !budget.has_any_first_batch() && target.requested.fetch_offset < end;
             }
             next_offset().is_some_and(|next| next < end)
         };
@@ -198,6 +199,7 @@ impl PartitionAnswer {
             stored_end: read.stored_end,
             cut_at,
             compacted,
+            is_oversized: false,
         }
     }
 
@@ -208,6 +210,11 @@ impl PartitionAnswer {
 
     fn records_bytes(&self) -> usize {
         self.records.iter().map(Chunk::len).sum()
+    }
+
+    /// Size that counts for the broker's limit.
+    fn limited_bytes(&self) -> usize {
+        if self.is_oversized { 0 } else { self.records_bytes() }
     }
 
     /// Size with which the partition counts for `min_bytes` (`DelayedFetch.tryComplete`).
@@ -246,8 +253,7 @@ pub(in crate::api) async fn handle(
     request: FetchRequest,
     header: &RequestHeader,
 ) -> Result<Encoded, Disconnect> {
-    let is_follower = is_of_follower(context, &request, header.api_version);
-    let fetcher = if is_follower { Fetcher::Follower } else { Fetcher::Consumer };
+    let fetcher = Reader::of(&request, header.api_version).fetcher();
     Ok(respond(context, request, header).await?.answering(fetcher))
 }
 
@@ -264,7 +270,7 @@ async fn respond(
     }
     let mut limits = Limits::of(context, &request, version);
     // Records that were read are kept while the request waits for more.
-    limits.min_bytes = limits.min_bytes.min(context.broker.fetch_bounds.response_bytes_max());
+    limits.min_bytes = limits.min_bytes.min(limits.allowance(context));
     if limits.reader.is_follower() {
         context.metered.iter().for_each(|metered| metered.exempt());
     } else if let Some(bytes_max) = throttle::fetch_bytes_max(context) {
@@ -286,7 +292,7 @@ async fn respond(
         let answer = throttled(context, &fetch);
         return encode::response(header, &answer);
     }
-    let held = context.broker.fetch_bounds.hold(reads.bytes);
+    let held = reads.hold(&context.broker.fetch_bounds, limits.reader);
     count_fetch(context, &fetch, &reads, limits.reader);
     if !limits.reader.is_follower() {
         activity::note(context, &fetch, &reads);
@@ -343,13 +349,6 @@ struct Limits {
     share: usize,
 }
 
-/// Limit of one read.
-#[derive(Clone, Copy)]
-struct Budget {
-    bytes: usize,
-    at_least_one_batch: bool,
-}
-
 impl Limits {
     fn of(context: &Context, request: &FetchRequest, version: i16) -> Self {
         let reader = Reader::of(request, version);
@@ -362,6 +361,11 @@ impl Limits {
             reader,
             share: usize::MAX,
         }
+    }
+
+    /// The broker's present limit for the response.
+    fn allowance(&self, context: &Context) -> usize {
+        context.broker.fetch_bounds.response_bytes_max(self.reader.fetcher())
     }
 
     /// Number of new bytes after which reading again is worthwhile.
@@ -419,105 +423,8 @@ fn topic_ref(topic: &TopicKey) -> TopicRef<'_> {
     }
 }
 
-/// Results of reading the targets, and the targets that still have to be read.
-#[derive(Default)]
-struct Reads {
-    answers: Vec<PartitionAnswer>,
-    bytes: usize,
-    /// Size that counts for `min_bytes`.
-    available_bytes: usize,
-    /// True if the response has no room for records that the client would take, so that waiting is useless.
-    is_full: bool,
-    /// Number of results that must not wait.
-    urgent: usize,
-    /// Targets to read, in order.
-    pending: VecDeque<usize>,
-}
-
-impl Reads {
-    fn is_enough(&self, limits: &Limits) -> bool {
-        self.urgent > 0 || self.is_full || self.available_bytes >= limits.min_bytes
-    }
-
-    /// Reads the remaining targets, or stops when that would have to wait for the disk and `may_block` is false.
-    /// `bytes_max` limits all partitions together.
-    fn read_pending(&mut self, targets: &[Target], limits: &Limits, mut bytes_max: usize, may_block: bool) {
-        while let Some(position) = self.pending.front().copied() {
-            if let Some(target) = targets.get(position) {
-                // The previous result is replaced, so it does not count for the limit.
-                let before = self.answers.get(position).map_or(0, PartitionAnswer::records_bytes);
-                let others = self.bytes - before;
-                let left = bytes_max.saturating_sub(others);
-                let read = |bytes| read_one(target, limits, bytes, others == 0, may_block);
-                let Some(mut answer) = read(left.min(limits.share)) else { return };
-                if answer.lacks_room() && limits.share < left.min(target.requested.wanted_bytes()) {
-                    let Some(larger) = read(left) else { return };
-                    answer = larger;
-                }
-                if others > 0 && answer.lacks_room() && left < target.requested.wanted_bytes() {
-                    // A search for smaller batches in all other partitions would cost more than the next request.
-                    bytes_max = 0;
-                }
-                self.put(position, target, answer);
-            }
-            self.pending.pop_front();
-        }
-    }
-
-    /// Returns the next positions for whose records there is room, however many they are.
-    fn fitting(&self, targets: &[Target], share: usize, bytes_max: usize) -> Vec<usize> {
-        let mut left = bytes_max.saturating_sub(self.bytes);
-        let fits = |position: &usize| {
-            let wanted = targets.get(*position).map(|target| target.requested.wanted_bytes().min(share));
-            let rest = wanted.and_then(|wanted| left.checked_sub(wanted));
-            left = rest.unwrap_or(0);
-            rest.is_some()
-        };
-        self.pending.iter().copied().take_while(fits).collect()
-    }
-
-    /// Returns a function that loads the requested batches into the page cache; `None` if there is nothing to do. What
-    /// this response has no room for, the next one needs, and it is often in between.
-    fn load(
-        &self,
-        logs: &LogManager,
-        targets: &[Target],
-        limits: &Limits,
-    ) -> Option<impl FnOnce() + Send + use<>> {
-        let mut left = limits.bytes_max.min(LOAD_BYTES_MAX);
-        let wanted = self.pending.iter().filter_map(|position| {
-            let target = targets.get(*position)?;
-            let partition = target.partition.as_ref().ok()?;
-            let wanted = target.requested.wanted_bytes().min(left);
-            left -= wanted;
-            Some((partition.id(), target.requested.fetch_offset, wanted))
-        });
-        logs.load(&wanted.collect::<Vec<_>>())
-    }
-
-    fn put(&mut self, position: usize, target: &Target, answer: PartitionAnswer) {
-        self.bytes += answer.records_bytes();
-        self.available_bytes += answer.available_bytes();
-        self.is_full |= answer.cut_at.is_some_and(|limit| limit < target.requested.wanted_bytes());
-        self.urgent += usize::from(answer.is_urgent());
-        if self.answers.len() <= position {
-            self.answers.resize_with(position + 1, PartitionAnswer::unread);
-        }
-        let before = std::mem::replace(&mut self.answers[position], answer);
-        self.bytes -= before.records_bytes();
-        self.available_bytes -= before.available_bytes();
-        self.urgent -= usize::from(before.is_urgent());
-    }
-}
-
 /// Reads a partition; `None` if it would block and must not.
-fn read_one(
-    target: &Target,
-    limits: &Limits,
-    bytes_left: usize,
-    at_least_one_batch: bool,
-    may_block: bool,
-) -> Option<PartitionAnswer> {
+fn read_one(target: &Target, limits: &Limits, budget: Budget, may_block: bool) -> Option<PartitionAnswer> {
     let requested = &target.requested;
     let failed = |code| Some(PartitionAnswer::error(target.key.partition, code));
     let partition = match &target.partition {
@@ -542,33 +449,54 @@ fn read_one(
             Err(code) => return failed(code),
         }
     }
-    let bytes_max = requested.wanted_bytes().min(bytes_left);
-    let (offset, upto) = (requested.fetch_offset, limits.upto);
-    let read = if may_block {
-        partition.read(offset, bytes_max, at_least_one_batch, upto).map(|read| Some((read, None)))
-    } else {
-        match partition.read_memory(offset, bytes_max, at_least_one_batch, upto) {
-            Ok(None) => partition
-                .find_in_place(offset, bytes_max, at_least_one_batch, upto)
-                .map(|found| found.map(|(read, parts, next_offset)| (read, Some((parts, next_offset))))),
-            read => read.map(|read| read.map(|read| (read, None))),
-        }
-    };
-    let budget = Budget { bytes: bytes_max, at_least_one_batch };
-    match read {
-        Ok(read) => {
-            read.map(|(read, in_place)| PartitionAnswer::read(target, limits, budget, read, in_place))
-        }
-        Err(error) if error.code == ErrorCode::OffsetMovedToTieredStorage => {
-            // A follower of Apache Kafka takes its log start from this response.
-            let Offsets { log_start: log_start_offset, high_watermark, .. } = partition.offsets();
-            failed(error.code).map(|answer| PartitionAnswer { high_watermark, log_start_offset, ..answer })
-        }
-        Err(error) => {
-            let is_behind = !partition.is_leader() && requested.fetch_offset > partition.offsets().log_end;
-            failed(limits.reader.refusal(error.code, is_behind))
-        }
+    match read_records(target, partition, limits, budget, may_block) {
+        Ok(answer) => answer,
+        Err(error) => Some(read_error(target, partition, limits, &error)),
     }
+}
+
+/// Reads the records that need no lease; `None` if that would block and must not.
+fn read_records(
+    target: &Target,
+    partition: &Partition,
+    limits: &Limits,
+    budget: Budget,
+    may_block: bool,
+) -> Result<Option<PartitionAnswer>, ApiError> {
+    let offset = target.requested.fetch_offset;
+    let read = if may_block {
+        Some(partition.read_within(offset, budget.without_lease(), limits.upto)?)
+    } else {
+        partition.read_memory_within(offset, budget.without_lease(), limits.upto)?
+    };
+    let answer = read.map(|read| PartitionAnswer::read(target, limits, budget, read, None));
+    if may_block || answer.as_ref().is_some_and(|answer| !budget.withholds(answer)) {
+        return Ok(answer);
+    }
+
+    // Batches in files take no memory, whatever their size.
+    let Some((read, parts, next_offset)) =
+        partition.find_in_place_within(offset, budget.whole(), limits.upto)?
+    else {
+        return Ok(answer);
+    };
+    Ok(Some(PartitionAnswer::read(target, limits, budget, read, Some((parts, next_offset)))))
+}
+
+fn read_error(target: &Target, partition: &Partition, limits: &Limits, error: &ApiError) -> PartitionAnswer {
+    let index = target.key.partition;
+    let Offsets { log_start: log_start_offset, high_watermark, log_end, .. } = partition.offsets();
+    if error.code == ErrorCode::OffsetMovedToTieredStorage {
+        // A follower of Apache Kafka takes its log start from this response.
+        return PartitionAnswer {
+            high_watermark,
+            log_start_offset,
+            ..PartitionAnswer::error(index, error.code)
+        };
+    }
+
+    let is_behind = !partition.is_leader() && target.requested.fetch_offset > log_end;
+    PartitionAnswer::error(index, limits.reader.refusal(error.code, is_behind))
 }
 
 /// Reads these targets again.
@@ -579,27 +507,45 @@ async fn read_some(
     positions: impl IntoIterator<Item = usize>,
     limits: &Limits,
 ) -> Result<Reads, Disconnect> {
-    let bounds = &context.broker.fetch_bounds;
-    let bytes_max = || limits.bytes_max.min(bounds.response_bytes_max());
     reads.pending.extend(positions);
-    reads.read_pending(&fetch.targets, limits, bytes_max(), false);
-    if reads.pending.is_empty() {
+    loop {
+        reads = read_without_lease(context, fetch, reads, limits).await?;
+        let Some(withheld) = reads.withheld.take() else { return Ok(reads) };
+        // Boxed, because most fetches never get here.
+        Box::pin(reads.read_withheld(&context.broker.fetch_bounds, &fetch.targets, limits, withheld)).await;
+    }
+}
+
+/// Reads the pending targets, up to one whose batch needs a lease.
+async fn read_without_lease(
+    context: &Context,
+    fetch: &mut FetchContext,
+    mut reads: Reads,
+    limits: &Limits,
+) -> Result<Reads, Disconnect> {
+    reads.read_pending(&fetch.targets, limits, limits.allowance(context), false);
+    if !reads.needs_disk() {
         return Ok(reads);
     }
-    let _turn = bounds.store_read().await;
+
+    let _turn = context.broker.fetch_bounds.store_read().await;
     if let Some(load) = reads.load(&context.broker.logs, &fetch.targets, limits) {
         read_blocking(context.metered.clone(), load).await?;
-        reads.read_pending(&fetch.targets, limits, bytes_max(), false);
+        reads.read_pending(&fetch.targets, limits, limits.allowance(context), false);
     }
-    read_together(context, &fetch.targets, &mut reads, limits, bytes_max()).await?;
-    reads.read_pending(&fetch.targets, limits, bytes_max(), false);
-    if reads.pending.is_empty() {
+    if reads.needs_disk() {
+        read_together(context, &fetch.targets, &mut reads, limits).await?;
+        reads.read_pending(&fetch.targets, limits, limits.allowance(context), false);
+    }
+    if !reads.needs_disk() {
         return Ok(reads);
     }
-    let (limits, bytes_max) = (*limits, bytes_max());
+
+    let limits = *limits;
+    let allowance = limits.allowance(context);
     let targets = std::mem::take(&mut fetch.targets);
     let (reads, targets) = read_blocking(context.metered.clone(), move || {
-        reads.read_pending(&targets, &limits, bytes_max, true);
+        reads.read_pending(&targets, &limits, allowance, true);
         (reads, targets)
     })
     .await?;
@@ -614,9 +560,9 @@ async fn read_together(
     targets: &[Target],
     reads: &mut Reads,
     limits: &Limits,
-    bytes_max: usize,
 ) -> Result<(), Disconnect> {
-    let positions = reads.fitting(targets, limits.share, bytes_max);
+    let allowance = limits.allowance(context);
+    let positions = reads.fitting(targets, limits.share, allowance.min(limits.bytes_max));
     if positions.len() < 2 {
         return Ok(());
     }
@@ -624,10 +570,11 @@ async fn read_together(
     let mut each = Vec::with_capacity(positions.len());
     for (index, position) in positions.iter().enumerate() {
         let Some(target) = targets.get(*position).cloned() else { continue };
-        let (limits, at_least_one_batch) = (*limits, is_first && index == 0);
-        each.push(read_blocking(context.metered.clone(), move || {
-            read_one(&target, &limits, bytes_max.min(limits.share), at_least_one_batch, true)
-        }));
+        let limits = *limits;
+        let first_batch_bytes = if is_first && index == 0 { usize::MAX } else { 0 };
+        let bytes = target.requested.wanted_bytes().min(limits.share);
+        let budget = Budget::new(bytes, first_batch_bytes, allowance, limits.reader);
+        each.push(read_blocking(context.metered.clone(), move || read_one(&target, &limits, budget, true)));
     }
     let answers: Vec<_> = stream::iter(each).buffered(READS_TOGETHER_MAX).try_collect().await?;
     let begins_empty =
@@ -642,7 +589,7 @@ async fn read_together(
             // Its batch exceeds the share, and takes room from the partitions after it.
             break;
         }
-        reads.put(position, target, answer);
+        reads.put(position, target, answer, allowance);
         reads.pending.pop_front();
     }
     Ok(())
@@ -670,7 +617,7 @@ async fn read_or_wait(
     limits: Limits,
 ) -> Result<Reads, Disconnect> {
     let all = 0..fetch.targets.len();
-    let bytes_max = context.broker.fetch_bounds.response_bytes_max();
+    let bytes_max = limits.allowance(context);
     let Room { share, order } = if bytes_max < limits.bytes_max {
         Room::divide(&fetch.targets, limits.upto, bytes_max, fetch.is_incremental())
     } else {

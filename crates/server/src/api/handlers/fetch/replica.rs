@@ -8,6 +8,7 @@ use crate::node::BrokerHandles;
 use crate::node::fetch_session::{FetchContext, NoRecords, Resolved, Target};
 use crate::node::resolve;
 use klamm_base::error::ErrorCode;
+use klamm_base::metrics::Fetcher;
 use klamm_base::types::NodeId;
 use klamm_log::{ANY_BROKER_EPOCH, Partition, ReadUpTo, ReplicaFetch};
 use klamm_metadata::{Image, TopicImage};
@@ -50,6 +51,10 @@ impl Reader {
             }
             _ => Self::Debugger,
         }
+    }
+
+    pub(super) fn fetcher(self) -> Fetcher {
+        if self.is_follower() { Fetcher::Follower } else { Fetcher::Consumer }
     }
 
     /// Limit for reading.

@@ -50,8 +50,8 @@ impl Room {
 
     fn of(demands: &[Demand], partitions: usize, bytes: usize, has_session: bool) -> Self {
         let mut room = Self { share: share(demands, bytes), ..Self::undivided(partitions) };
-        // The first partition with records stays first, as only it may exceed its limit (KIP-74). The turn of the
-        // others follows from the offsets, which change with every response.
+        // The first partition with records stays first, as only it may exceed the client's limits (KIP-74). The
+        // others take turns as the second, by the offsets, which change with every response.
         if let (false, [first, others @ ..]) = (has_session, demands)
             && !others.is_empty()
         {

@@ -1,0 +1,208 @@
+//! Memory that a transfer to or from a client reserves before it fills a buffer.
+//!
+//! A transfer is admitted while any memory is left, as in Kafka's `SimpleMemoryPool`. So one that is larger than the
+//! whole pool can be served, and an admitted one never needs more: partial transfers cannot deadlock.
+//!
+//! The speed of a transfer is up to the client. A slow one moves to a separate share of the pool, where it does not
+//! delay the others. Once that share fills up and somebody waits, the connections that have stalled must close.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, OwnedMutexGuard};
+use tokio::time::Instant;
+
+/// Slow transfers may hold this many times the pool's size in addition.
+const SLOW_FACTOR: usize = 2;
+/// A wait counts for this long after its end, because a fetch that gives up soon asks again.
+const RECENT_WAIT: Duration = Duration::from_secs(1);
+
+/// Memory of all transfers of one kind.
+#[derive(Debug)]
+pub struct MemoryPool {
+    /// Limit for the transfers that are not slow.
+    bytes_max: usize,
+    usage: Mutex<Usage>,
+    /// Held by the first transfer that waits. The lock is fair, so none starves.
+    turn: Arc<tokio::sync::Mutex<()>>,
+    freed: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Usage {
+    bytes: usize,
+    /// Part of `bytes` that slow transfers hold.
+    slow_bytes: usize,
+    is_awaited: bool,
+    awaited_until: Option<Instant>,
+}
+
+impl MemoryPool {
+    pub fn new(bytes_max: usize) -> Arc<Self> {
+        Arc::new(Self { bytes_max, usage: Mutex::default(), turn: Arc::default(), freed: Notify::new() })
+    }
+
+    /// Waits for memory, and reserves it.
+    pub async fn reserve(self: Arc<Self>, bytes: usize) -> Reservation {
+        self.turn(0).await.reserve(bytes)
+    }
+
+    /// Waits until memory is left, and keeps it from others until the size is known. `held_bytes` is what the caller
+    /// has reserved already, for which it must not wait.
+    pub(crate) async fn turn(self: Arc<Self>, held_bytes: usize) -> Turn {
+        let guard = Arc::clone(&self.turn).lock_owned().await;
+        while !self.has_room(held_bytes) {
+            let _waiting = Waiting::begin(&self);
+            self.freed.notified().await;
+        }
+        Turn { pool: self, _guard: guard }
+    }
+
+    fn has_room(&self, held_bytes: usize) -> bool {
+        let usage = self.usage.lock();
+        let bytes = usage.bytes.saturating_sub(held_bytes);
+        bytes.saturating_sub(usage.slow_bytes) < self.bytes_max
+            && bytes < self.bytes_max.saturating_mul(1 + SLOW_FACTOR)
+    }
+}
+
+/// Records that a transfer waits for memory, until it is dropped.
+struct Waiting<'a>(&'a MemoryPool);
+
+impl<'a> Waiting<'a> {
+    fn begin(pool: &'a MemoryPool) -> Self {
+        pool.usage.lock().is_awaited = true;
+        Self(pool)
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        let mut usage = self.0.usage.lock();
+        usage.is_awaited = false;
+        usage.awaited_until = Some(Instant::now());
+    }
+}
+
+/// Exclusive right to the memory that is left.
+pub(crate) struct Turn {
+    pool: Arc<MemoryPool>,
+    _guard: OwnedMutexGuard<()>,
+}
+
+impl Turn {
+    pub(crate) fn reserve(&self, bytes: usize) -> Reservation {
+        self.pool.usage.lock().bytes += bytes;
+        Reservation { pool: Arc::clone(&self.pool), bytes, is_slow: AtomicBool::new(false) }
+    }
+}
+
+/// Memory of one buffer, returned on drop.
+#[derive(Debug)]
+pub struct Reservation {
+    pool: Arc<MemoryPool>,
+    bytes: usize,
+    is_slow: AtomicBool,
+}
+
+impl Reservation {
+    /// Moves the memory to the share of slow transfers.
+    pub fn mark_slow(&self) {
+        if !self.is_slow.swap(true, Ordering::Relaxed) {
+            self.pool.usage.lock().slow_bytes += self.bytes;
+            self.pool.freed.notify_one();
+        }
+    }
+
+    /// True if a stalled transfer must give up this memory: others wait, and slow transfers have taken half of their
+    /// share. The other half keeps the queue moving until they are gone.
+    pub fn is_needed(&self) -> bool {
+        let usage = self.pool.usage.lock();
+        let was_awaited = usage.awaited_until.is_some_and(|until| until.elapsed() < RECENT_WAIT);
+        (usage.is_awaited || was_awaited) && usage.slow_bytes >= self.pool.bytes_max
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        let mut usage = self.pool.usage.lock();
+        usage.bytes -= self.bytes;
+        if *self.is_slow.get_mut() {
+            usage.slow_bytes -= self.bytes;
+        }
+        drop(usage);
+        self.pool.freed.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+    use futures_util::future::BoxFuture;
+
+    use super::*;
+
+    fn reserve(pool: &Arc<MemoryPool>, bytes: usize) -> BoxFuture<'static, Reservation> {
+        Arc::clone(pool).reserve(bytes).boxed()
+    }
+
+    #[tokio::test]
+    async fn transfers_wait_in_order_while_no_memory_is_left() {
+        let pool = MemoryPool::new(100);
+        let large = reserve(&pool, 900).await;
+        let mut first = reserve(&pool, 900);
+        let mut second = reserve(&pool, 900);
+        assert!(first.as_mut().now_or_never().is_none());
+        assert!(second.as_mut().now_or_never().is_none());
+
+        drop(large);
+        assert!(reserve(&pool, 900).now_or_never().is_none(), "a new transfer overtakes");
+        assert!(second.as_mut().now_or_never().is_none());
+        assert!(first.now_or_never().is_some());
+        assert!(second.now_or_never().is_some());
+    }
+
+    #[tokio::test]
+    async fn slow_transfers_have_a_limited_share_of_their_own() {
+        let pool = MemoryPool::new(100);
+        let mut slow = Vec::new();
+        while let Some(reservation) = reserve(&pool, 100).now_or_never() {
+            assert!(reserve(&pool, 1).now_or_never().is_none());
+            reservation.mark_slow();
+            slow.push(reservation);
+            assert!(slow.len() <= 1 + SLOW_FACTOR);
+        }
+        assert_eq!(slow.len(), 1 + SLOW_FACTOR);
+
+        slow.pop();
+        assert!(reserve(&pool, 1).now_or_never().is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn memory_is_needed_only_if_slow_transfers_hold_much_and_others_wait() {
+        let pool = MemoryPool::new(100);
+        let small = reserve(&pool, 10).await;
+        small.mark_slow();
+        let large = reserve(&pool, 500).await;
+        let mut waiting = reserve(&pool, 1);
+        assert!(waiting.as_mut().now_or_never().is_none());
+        assert!(!small.is_needed(), "the wait is for a transfer that is not slow");
+
+        large.mark_slow();
+        assert!(large.is_needed());
+        drop(waiting);
+        assert!(large.is_needed());
+        tokio::time::advance(RECENT_WAIT).await;
+        assert!(!large.is_needed());
+    }
+
+    #[tokio::test]
+    async fn a_transfer_does_not_wait_for_its_own_memory() {
+        let pool = MemoryPool::new(100);
+        let _held = reserve(&pool, 900).await;
+        assert!(Arc::clone(&pool).turn(0).now_or_never().is_none());
+        assert!(pool.turn(900).now_or_never().is_some());
+    }
+}
