@@ -71,6 +71,29 @@ fn klamm_is_a_broker_beside_brokers_of_kafka() {
 }
 
 #[test]
+fn the_rules_of_a_klamm_broker_are_stored_by_a_controller_of_kafka() {
+    let layout = Layout::one(Kind::Kafka)
+        .quick()
+        .with_extra_nodes(1, Kind::Klamm, "broker")
+        .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .with("super.users", "User:ANONYMOUS");
+    let mut cluster = Cluster::prepare(layout);
+    cluster.node_mut(2).options = vec!["--allow=*: read kept, read dropped, read revoked".to_owned()];
+    cluster.launch_all(2);
+    cluster.terminate(2);
+    let revoke = "kafka-acls --remove --force --allow-principal User:* --operation Read --topic revoked";
+    drop(cluster.tools().run(revoke).success());
+
+    cluster.node_mut(2).options = vec!["--allow=*: read kept, read added, read revoked".to_owned()];
+    cluster.launch(2);
+    cluster.await_brokers();
+    let listed = cluster.tools().run("kafka-acls --list").stdout;
+    let topics =
+        ["added", "dropped", "kept", "revoked"].map(|topic| listed.contains(&format!("name={topic},")));
+    assert_eq!(topics, [true, false, true, false], "{listed}");
+}
+
+#[test]
 fn kafka_is_a_broker_under_the_controller_of_klamm() {
     let mut layout = Layout::three(Kind::Kafka, Voters::Initial).quick().with_kind(0, Kind::under_test());
     layout.roles = vec![BOTH, "broker", "broker"];
