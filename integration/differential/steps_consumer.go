@@ -34,13 +34,17 @@ func (w *world) nextEpoch(m *membership, index int) int32 {
 	if m.epoch <= 0 {
 		return joining
 	}
+	// Only klamm lets a static member join again, which ends the sequence.
+	if epoch == joining && m.instance != nil && !w.oneIn(20) {
+		return m.epoch
+	}
 	return epoch
 }
 
 func (w *world) learnEpoch(m *membership, epoch int32) {
 	if w.succeeded() {
 		m.epoch = epoch
-	} else if w.failedWith("UNKNOWN_MEMBER_ID", "FENCED_INSTANCE_ID", "FENCED_MEMBER_EPOCH", "GROUP_ID_NOT_FOUND") {
+	} else if w.failedWith("UNKNOWN_MEMBER_ID", "FENCED_INSTANCE_ID", "GROUP_ID_NOT_FOUND") || w.failedWith("FENCED_MEMBER_EPOCH") && m.instance == nil {
 		m.epoch = joining
 	}
 }
