@@ -263,7 +263,7 @@ impl SharePartitionLeader {
         let began_ms = self.shared.clock.monotonic_ms();
         let read = self.shared.state_store.read(self.key.clone(), self.leader_epoch).await;
         let mut stored = Vec::new();
-        let loaded = match read.map_err(|error| member_error(&error)) {
+        let loaded = match read.map_err(|error| fetch_error(&error)) {
             Ok(state) => {
                 let offset = self.initial_offset(&state).await;
                 let loaded = offset.and_then(|offset| SharePartitionState::load(&state, offset));
@@ -306,8 +306,15 @@ impl SharePartitionLeader {
         if state.start_offset != UNINITIALIZED_START_OFFSET {
             return Ok(state.start_offset);
         }
+
+        // A new leader's high watermark may be below that of its predecessor.
+        let reset = self.shared.configs.of(&self.key.group_id).reset;
+        if reset != OffsetReset::Earliest && self.log.is_high_watermark_uncertain() {
+            return Err(ErrorCode::OffsetNotAvailable.into());
+        }
+
         let end = OffsetQuery::Latest(Isolation::ReadUncommitted);
-        let query = match self.shared.configs.of(&self.key.group_id).reset {
+        let query = match reset {
             OffsetReset::Latest => end,
             OffsetReset::Earliest => OffsetQuery::Earliest,
             OffsetReset::ByDuration(ms) => {
@@ -543,7 +550,13 @@ impl SharePartitionLeader {
         if !std::mem::replace(&mut inner.is_writing, true) {
             let leader = Arc::clone(self);
             let stopping = self.shared.stopping.clone();
-            tokio::spawn(async move { stopping.run_until_cancelled(leader.write_queue()).await });
+            tokio::spawn(async move {
+                if stopping.run_until_cancelled(Arc::clone(&leader).write_queue()).await.is_none() {
+                    // Nothing writes the queue any more. Its acknowledgements must not wait for their connections to close.
+                    leader.fence(ErrorCode::NotLeaderOrFollower.into());
+                    leader.inner.lock().queue.clear();
+                }
+            });
         }
     }
 
@@ -717,8 +730,13 @@ async fn run_timer(leader: Weak<SharePartitionLeader>, clock: StoryClock) {
 
 /// Translates an error of the share coordinator for members (Kafka's `fetchPersisterError`).
 fn member_error(error: &ApiError) -> ApiError {
-    let moves =
-        [ErrorCode::NotCoordinator, ErrorCode::CoordinatorNotAvailable, ErrorCode::CoordinatorLoadInProgress];
+    let moves = [
+        ErrorCode::NotCoordinator,
+        ErrorCode::CoordinatorNotAvailable,
+        ErrorCode::CoordinatorLoadInProgress,
+        ErrorCode::NetworkException,
+        ErrorCode::RequestTimedOut,
+    ];
     let fences = [ErrorCode::FencedLeaderEpoch, ErrorCode::FencedStateEpoch];
     let code = if moves.contains(&error.code) {
         ErrorCode::CoordinatorNotAvailable
@@ -730,6 +748,16 @@ fn member_error(error: &ApiError) -> ApiError {
         ErrorCode::UnknownServerError
     };
     ApiError { code, message: error.message.clone() }
+}
+
+/// Like [`member_error`], for a fetch. The Java consumer retries an acknowledgement after `COORDINATOR_NOT_AVAILABLE`,
+/// but throws an `IllegalStateException` if a fetch gets it.
+fn fetch_error(error: &ApiError) -> ApiError {
+    let mut error = member_error(error);
+    if error.code == ErrorCode::CoordinatorNotAvailable {
+        error.code = ErrorCode::NotLeaderOrFollower;
+    }
+    error
 }
 
 /// Returns true if another broker has the state now.

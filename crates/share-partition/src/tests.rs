@@ -18,7 +18,7 @@ use super::sessions::{INITIAL_EPOCH, ShareMember};
 use super::{DeadLetterQueues, OffsetReset, ShareGroupConfigs, ShareGroupSettings, StateStore};
 use klamm_base::clock::Clock;
 use klamm_base::error::{ApiError, ErrorCode};
-use klamm_base::testing::settle;
+use klamm_base::testing::{PATIENCE, settle};
 use klamm_base::types::{LeaderEpoch, Offset};
 use klamm_config::TopicConfig;
 use klamm_config::meta_properties::StoreOptions;
@@ -472,4 +472,79 @@ async fn the_initial_offset_is_chosen_again_after_the_last_session() {
     world.configs.0.lock().reset = OffsetReset::Earliest;
     world.shares.revalidate(&"g".into(), &[(TOPIC, 0)]);
     assert_eq!(world.get("b").await, [(0, 2, 1)]);
+}
+
+#[tokio::test]
+async fn members_retry_while_the_share_coordinator_is_away() {
+    for code in [
+        ErrorCode::NotCoordinator,
+        ErrorCode::CoordinatorNotAvailable,
+        ErrorCode::CoordinatorLoadInProgress,
+        ErrorCode::NetworkException,
+        ErrorCode::RequestTimedOut,
+    ] {
+        let world = World::new(0);
+        world.append(1).await;
+
+        let state = std::mem::replace(&mut *world.state_store.state.lock(), Err(code.into()));
+        let fetched = world.fetch("a", 60_000).await;
+        assert_eq!(fetched[0].error, Some(ErrorCode::NotLeaderOrFollower.into()), "{code:?}");
+        *world.state_store.state.lock() = state;
+        assert_eq!(world.get("a").await, [(0, 0, 1)]);
+
+        *world.state_store.failure.lock() = Some(code);
+        assert_eq!(
+            world.acknowledge("a", 0, 0, 1).await,
+            Err(ErrorCode::CoordinatorNotAvailable),
+            "{code:?}"
+        );
+        *world.state_store.failure.lock() = None;
+        assert_eq!(world.acknowledge("a", 0, 0, 1).await, Ok(()));
+    }
+}
+
+#[tokio::test]
+async fn acknowledgements_are_answered_when_the_broker_stops() {
+    // The broker stops before the first write, or during it while a second one is queued.
+    for is_writing in [false, true] {
+        let world = World::new(0);
+        world.append(2).await;
+        assert_eq!(world.get("a").await, [(0, 1, 1)]);
+        world.state_store.permits.forget_permits(100);
+
+        let mut pending = Vec::new();
+        for offset in 0..2 {
+            let acknowledgement = Acknowledgement { first: offset, last: offset, types: vec![1] };
+            pending.push(world.shares.acknowledge(&member_of("a"), (TOPIC, 0), &[acknowledgement]).unwrap());
+            if is_writing {
+                settle().await;
+            }
+        }
+        world.shares.shared.stopping.cancel();
+
+        for one in pending {
+            let written = tokio::time::timeout(PATIENCE, one.written()).await.unwrap();
+            assert_eq!(written, Err(ErrorCode::NotLeaderOrFollower.into()));
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_new_leader_chooses_no_initial_offset_before_it_knows_the_high_watermark() {
+    let world = World::new(-1);
+    let assignment = |leader_epoch| LeaderAssignment {
+        node_id: 1,
+        leader_epoch,
+        partition_epoch: leader_epoch,
+        replicas: vec![1, 2],
+        isr: vec![1, 2],
+        ..LeaderAssignment::default()
+    };
+    assert!(world.log.lead(assignment(1)));
+    let batch = BatchBuilder::new().record(world.clock.now_ms(), None, Some(b"value")).build();
+    world.log.append(batch, Origin::Client, Ops::default()).unwrap().await.unwrap();
+    assert!(world.log.lead(assignment(3)));
+
+    let fetched = tokio::time::timeout(PATIENCE, world.fetch("a", 60_000)).await.unwrap();
+    assert_eq!(fetched[0].error, Some(ErrorCode::OffsetNotAvailable.into()));
 }
