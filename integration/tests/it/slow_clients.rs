@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{self, BufRead as _, BufReader, ErrorKind, Read as _, Write as _};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -74,6 +74,20 @@ impl LimitedBroker {
         let kilobytes: usize = line.trim_end_matches("kB").trim().parse().expect("a number");
         self.peak_bytes = self.peak_bytes.max(kilobytes << 10);
         assert!(self.peak_bytes < LIMIT_BYTES, "the broker uses {} MB", self.peak_bytes >> 20);
+    }
+
+    /// Bytes in the send buffers of the broker's connections, which count towards the limit of a container too.
+    fn unsent_bytes(&self) -> usize {
+        let address: SocketAddr = self.bootstrap.parse().expect("an IP address");
+        let port = format!(":{:04X}", address.port());
+        let mut bytes = 0;
+        for line in fs::read_to_string("/proc/net/tcp").expect("Linux lists its sockets").lines() {
+            let fields: Vec<&str> = line.split_whitespace().collect();
+            if fields[1].ends_with(&port) {
+                bytes += usize::from_str_radix(&fields[4][..8], 16).expect("the size of a queue");
+            }
+        }
+        bytes
     }
 
     fn produce(&self, partition: i32, value_bytes: usize) {
@@ -157,6 +171,8 @@ fn stalled_uploads_and_readers_of_one_record_fit_into_256_mb() {
         uploads.retain_mut(StalledUpload::advance);
         (uploads.len() * UPLOAD_BYTES < LIMIT_BYTES / 4).then_some(())
     });
+    assert!(broker.unsent_bytes() < LIMIT_BYTES / 8, "{} bytes in sockets", broker.unsent_bytes());
+
     broker.produce(2, UPLOAD_BYTES);
     broker.consume(2);
     report(&format!("the broker used up to {} MB", broker.peak_bytes >> 20));

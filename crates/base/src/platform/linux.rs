@@ -55,6 +55,11 @@ pub fn send_file(file: &File, mut start: u64, length: usize, socket: impl AsFd) 
     Ok(rustix::fs::sendfile(socket, file, Some(&mut start), length)?)
 }
 
+/// Limits what a TCP socket buffers beyond the bytes that are under way. Accepted sockets inherit it. Only a hint.
+pub fn limit_unsent_bytes(socket: &Socket, bytes: u32) {
+    let _ = socket.set_tcp_notsent_lowat(bytes);
+}
+
 /// Lets other threads go before this one, without starving it.
 pub fn lower_thread_priority() {
     let _ = rustix::process::nice(5);

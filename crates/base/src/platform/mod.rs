@@ -42,8 +42,8 @@ pub(crate) use process::{OpenFilesLimit, exit, send_datagram};
 pub(crate) use signals::stop_signals;
 pub use signals::{Interrupts, terminate};
 pub use system::{
-    CAN_READ_CACHED, CAN_RESERVE_PORTS, bind_listener, lower_thread_priority, read_ahead, read_cached,
-    send_file,
+    CAN_READ_CACHED, CAN_RESERVE_PORTS, bind_listener, limit_unsent_bytes, lower_thread_priority, read_ahead,
+    read_cached, send_file,
 };
 
 /// Makes a unit struct the global allocator on Linux. A macro, as only a program may choose its allocator.

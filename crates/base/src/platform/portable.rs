@@ -42,6 +42,9 @@ pub fn send_file(_file: &File, _start: u64, _length: usize, _socket: impl AsFd) 
     Err(ErrorKind::Unsupported.into())
 }
 
+/// Does nothing: only Linux counts socket buffers towards the memory limit of a process.
+pub fn limit_unsent_bytes(_socket: &Socket, _bytes: u32) {}
+
 /// Does nothing, as `nice` would apply to the whole process.
 pub fn lower_thread_priority() {}
 
@@ -137,6 +140,15 @@ mod tests {
         assert_eq!(receiver.read(&mut [0]).unwrap(), 0);
         assert_eq!(abstract_address(b"name").unwrap_err().kind(), ErrorKind::Unsupported);
         assert_eq!([CAN_READ_CACHED, CAN_RESERVE_PORTS], [false; 2]);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn only_linux_limits_unsent_bytes() {
+        let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+        crate::platform::limit_unsent_bytes(&socket, 4_096);
+        limit_unsent_bytes(&socket, 8_192);
+        assert_eq!(socket.tcp_notsent_lowat().unwrap(), 4_096);
     }
 
     #[test]

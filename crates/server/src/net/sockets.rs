@@ -15,6 +15,10 @@ use klamm_config::BrokerConfig;
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 /// Number of free ports of the first address that are tried on the other addresses of the same host.
 const PORT_ATTEMPTS: usize = 16;
+/// A socket's unsent bytes may take this fraction of the memory limit, towards which they count in a container.
+const UNSENT_DIVISOR: u64 = 512;
+/// Size to which Linux grows a send buffer by default.
+const SEND_BUFFER_BYTES_MAX: u32 = 4 << 20;
 
 /// Options of a listening socket.
 #[derive(Clone, Copy, Debug)]
@@ -211,11 +215,19 @@ fn bind_address(address: SocketAddr, options: SocketOptions) -> io::Result<TcpLi
     }
     if let Ok(bytes) = usize::try_from(options.send_buffer_bytes) {
         socket.set_send_buffer_size(bytes)?;
+    } else if let Some(bytes) = platform::memory_limit().and_then(unsent_bytes_max) {
+        platform::limit_unsent_bytes(&socket, bytes);
     }
     socket.set_nonblocking(true)?;
     platform::bind_listener(&socket, address)?;
     socket.listen(options.backlog)?;
     TcpListener::from_std(socket.into())
+}
+
+/// Returns what a socket may buffer for a client that does not read; `None` if the kernel's limit is low enough.
+/// Unlike a smaller send buffer, this does not slow down distant clients.
+fn unsent_bytes_max(memory_limit: u64) -> Option<u32> {
+    u32::try_from(memory_limit / UNSENT_DIVISOR).ok().filter(|bytes| *bytes < SEND_BUFFER_BYTES_MAX)
 }
 
 #[cfg(test)]
