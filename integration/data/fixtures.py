@@ -22,6 +22,7 @@ from pathlib import Path
 pack = struct.pack
 PATIENCE_S = 120
 FIRST_TIMESTAMP = 1_700_000_000_000
+CENTURY_MS = 100 * 365 * 86_400_000
 # Values of 4 KB and more go to blob files, the others stay in the WAL and the SST files.
 SIZES = (100, 2_000, 16_000, 100_000)
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qg"
@@ -91,9 +92,9 @@ def binary():
     return os.path.abspath(sys.argv[1])
 
 
-def klamm(*arguments):
+def klamm(*arguments, stdin=""):
     command = [binary(), *map(str, arguments)]
-    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, env=ENVIRONMENT).stdout
+    return subprocess.run(command, check=True, input=stdin, stdout=subprocess.PIPE, text=True, env=ENVIRONMENT).stdout
 
 
 def backdate():
@@ -117,8 +118,8 @@ class Client:
         self.socket.sendall(pack(">i", len(frame)) + frame)
         return self.file.read(int.from_bytes(self.file.read(4), "big"))[4 + flexible :]
 
-    def tool(self, name, *arguments):
-        return klamm(name, "--bootstrap-server", self.address, *arguments)
+    def tool(self, name, *arguments, stdin=""):
+        return klamm(name, "--bootstrap-server", self.address, *arguments, stdin=stdin)
 
     def create(self, *topics, options=()):
         for topic in topics:
@@ -156,7 +157,7 @@ class Client:
 class Node:
     def __init__(self, data, *options, **environment):
         self.log = Path(tempfile.mkdtemp(dir=SCRATCH)) / "log"
-        listen = () if "--config" in options else ("--listen", "127.0.0.1:0")
+        listen = () if {"--config", "--listen"} & set(options) else ("--listen", "127.0.0.1:0")
         self.command = [binary(), "--data-dir", data, *listen, "--admin-listen", "127.0.0.1:0", *options]
         self.environment = ENVIRONMENT | environment
         self.start()
@@ -358,6 +359,34 @@ def fill_beside_orders(node, client):
     fill_registry(node)
     client.delete_before("orders", 3)
     client.produce(["orders"], range(20, 25))
+
+
+def fill_tiered(data, bucket):
+    """Returns a node with tiered storage, and its client. `orders` is remote before offset 20, and local after."""
+    bucket.mkdir()
+    settings = (
+        "remote.log.manager.task.interval.ms=100",
+        "log.initial.task.delay.ms=0",
+        "log.retention.check.interval.ms=100",
+        "rlmm.config.remote.log.metadata.topic.num.partitions=2",
+        # Also the interval of the heartbeat, which a restore waits for.
+        "klamm.remote.snapshot.interval.ms=200",
+    )
+    node = Node(data, "--remote", bucket, REGISTRY, *AUTHORIZER, *(f"--override={setting}" for setting in settings))
+    client = node.connect()
+    client.create("orders")
+    configure(client, "orders", f"remote.storage.enable=true,local.retention.ms=1,segment.ms={CENTURY_MS}")
+    local_start = ("get-offsets", "--topic", "orders", "--time", "earliest-local")
+    for end in (10, 20):
+        client.produce(["orders"], range(end - 10, end))
+        configure(client, "orders", "segment.ms=100")
+        until("the local deletion", lambda end=end: client.tool(*local_start) == f"orders:0:{end}\n")
+        configure(client, "orders", f"segment.ms={CENTURY_MS}")
+    configure(client, "orders", f"local.retention.ms={CENTURY_MS}")
+    fill_beside_orders(node, client)
+    snapshot = bucket / "klamm/snapshot"
+    until("a snapshot with the last records", lambda: snapshot.exists() and b"[3,25]" in snapshot.read_bytes())
+    return node, client
 
 
 def anonymous(entry):

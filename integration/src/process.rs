@@ -104,7 +104,7 @@ impl Klamm {
     pub fn spawn(arguments: &[&str]) -> Self {
         let scratch = TempDir::new().expect("a temporary directory");
         let data_dir = scratch.path().join("data");
-        Self::start(scratch, data_dir, arguments, Vec::new()).unwrap_or_else(|exit| {
+        Self::start(scratch, data_dir, &free_address(), arguments, Vec::new()).unwrap_or_else(|exit| {
             panic!("klamm ended with {:?} instead of serving:\n{}", exit.code, exit.stderr)
         })
     }
@@ -127,20 +127,28 @@ impl Klamm {
         environment: Vec<(String, String)>,
     ) -> Result<Self, Exit> {
         let scratch = TempDir::new().expect("a temporary directory");
-        Self::start(scratch, data_dir.to_owned(), arguments, environment)
+        Self::start(scratch, data_dir.to_owned(), &free_address(), arguments, environment)
+    }
+
+    /// Starts klamm in this data directory, and at this address.
+    ///
+    /// # Errors
+    /// If klamm exits before it serves.
+    pub fn spawn_at(data_dir: &Path, listen: &str, arguments: &[&str]) -> Result<Self, Exit> {
+        let scratch = TempDir::new().expect("a temporary directory");
+        Self::start(scratch, data_dir.to_owned(), listen, arguments, Vec::new())
     }
 
     fn start(
         scratch: TempDir,
         data_dir: PathBuf,
+        listen: &str,
         arguments: &[&str],
         environment: Vec<(String, String)>,
     ) -> Result<Self, Exit> {
         let stderr = scratch.path().join("stderr");
         let arguments: Vec<String> = arguments.iter().map(ToString::to_string).collect();
-        // Not port 0: another test could get that port while this broker is down for a restart.
-        let [listen, admin] = [(); 2].map(|()| format!("127.0.0.1:{}", crate::ports::free_port()));
-        let mut command = command(&data_dir, &listen, &admin, &arguments, &stderr);
+        let mut command = command(&data_dir, listen, &free_address(), &arguments, &stderr);
         crate::faults::assert_injectable(command.envs(environment.iter().cloned()), &binary());
         let (child, ready) = launch(&mut command, &stderr)?;
         Ok(Self {
@@ -303,6 +311,11 @@ impl Ready {
         let registry_url = words.next()?.strip_prefix("schema-registry=").map(str::to_owned);
         Some(Self { bootstrap, admin_url, registry_url })
     }
+}
+
+/// Not port 0: another test could get that port while this broker is down for a restart.
+fn free_address() -> String {
+    format!("127.0.0.1:{}", crate::ports::free_port())
 }
 
 fn command(data_dir: &Path, listen: &str, admin: &str, arguments: &[String], stderr: &Path) -> Command {

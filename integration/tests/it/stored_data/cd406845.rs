@@ -23,7 +23,7 @@ use super::generated::{
 const DAY_MS: i64 = 86_400_000;
 
 /// The sorted entries of a directory, which has this many.
-fn entries<const COUNT: usize>(directory: &Path) -> [PathBuf; COUNT] {
+pub(super) fn entries<const COUNT: usize>(directory: &Path) -> [PathBuf; COUNT] {
     let found = fs::read_dir(directory).expect("a directory").map(|entry| entry.expect("an entry").path());
     let mut found: Vec<_> = found.collect();
     found.sort_unstable();

@@ -197,7 +197,7 @@ fn unpack_tiered() -> (Fixture, Fixture) {
 }
 
 /// Checks a node whose topics have these offsets, and that it continues to copy to the bucket.
-fn check_tiered(
+pub(super) fn check_tiered(
     directory: &Fixture,
     bucket: &Fixture,
     orders: Range<u16>,

@@ -66,7 +66,7 @@ pub(super) fn across_restarts(broker: &mut Klamm, check: impl Fn(&Klamm)) {
     check(broker);
 }
 
-fn try_klamm(line: &str) -> Output {
+pub(super) fn try_klamm(line: &str) -> Output {
     Command::new(binary()).args(line.split(' ')).output().expect("klamm can be started")
 }
 

@@ -3,6 +3,7 @@
 //! `data/format-1.tar.gz` is a data directory written at commit 3289e4a, with an example of everything that users store.
 //! `data/format-1.txt` lists the records that the test does not compute.
 
+mod c58673b7;
 mod cd406845;
 mod format_2;
 mod format_2_crashes;
@@ -109,25 +110,26 @@ struct Contents {
 
 fn read(connection: &mut Connection, topic: &str, partition: i32, isolation: i8) -> Contents {
     let log_start = offset_at(connection, topic, partition, -2);
-    read_from(connection, topic, partition, isolation, log_start)
+    let contents = read_from(connection, topic, partition, isolation, log_start);
+    assert_eq!(contents.log_start, log_start);
+    contents
 }
 
-/// Same as [`read`] with a known log start offset, which a follower does not tell.
+/// Same as [`read`] from a known offset, such as the log start, which a follower does not tell.
 fn read_from(
     connection: &mut Connection,
     topic: &str,
     partition: i32,
     isolation: i8,
-    log_start: i64,
+    mut position: i64,
 ) -> Contents {
-    let mut contents = Contents { log_start, high_watermark: 0, last_stable: 0, records: Vec::new() };
-    let mut position = contents.log_start;
+    let mut contents = Contents { log_start: 0, high_watermark: 0, last_stable: 0, records: Vec::new() };
     loop {
         let fetch = request(topic, partition, position, FETCH_BYTES).with_isolation_level(isolation);
         let mut response = connection.call(FETCH_VERSION, &fetch).expect("the broker serves");
         let answer = response.responses.remove(0).partitions.remove(0);
         assert_eq!(answer.error_code, 0, "Fetch of {topic}-{partition}");
-        assert_eq!(answer.log_start_offset, contents.log_start);
+        contents.log_start = answer.log_start_offset;
         (contents.high_watermark, contents.last_stable) = (answer.high_watermark, answer.last_stable_offset);
         let mut aborted: Vec<(i64, i64)> = answer
             .aborted_transactions
