@@ -12,6 +12,9 @@ use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProdu
 use klamm_base::clock::Clock;
 use klamm_base::types::{CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID};
 use klamm_protocol::header::{decode_response_header, encode_request_header};
+use klamm_protocol::messages::share_fetch::{
+    ShareAcknowledgementBatch, ShareFetchPartition, ShareFetchTopic,
+};
 use klamm_protocol::messages::streams_group_heartbeat::{Subtopology, TopicInfo, Topology};
 use klamm_protocol::messages::*;
 use protocol_tests::groups::{coordinator, group, text};
@@ -202,6 +205,54 @@ async fn a_removed_acl_stops_an_open_fetch_session() {
     let request = FetchRequest::default().with_session_id(opened.session_id).with_session_epoch(1);
     let answer = alice.call(12, &request.with_max_bytes(1_000)).await;
     assert_eq!((answer.error_code, answer.responses[0].partitions[0].error_code), (0, TOPIC));
+    server.server.stop().await;
+}
+
+#[tokio::test]
+async fn a_share_fetch_checks_the_group_first_and_the_topic_after_the_acknowledgements() {
+    const GROUP: i16 = 30;
+    const INVALID_REQUEST: i16 = 42;
+
+    let server = SecuredServer::start(&["alice"], &[], Clock::system()).await;
+    let mut admin = server.connect_as_admin().await;
+    let mut alice = server.connect_as("alice").await;
+    let topic = admin.create_topic(3, &[]).await;
+    let mut request = ShareFetchRequest {
+        group_id: Some("g".to_owned()),
+        member_id: Some(String::new()),
+        ..ShareFetchRequest::default()
+    };
+    assert_eq!(alice.call(2, &request).await.error_code, GROUP);
+
+    add(&mut admin, &[acl_on((3, "g"), ALLOW, READ)]).await;
+    assert_eq!(alice.call(2, &request).await.error_code, INVALID_REQUEST);
+    request.member_id = Some("m".to_owned());
+    assert_eq!(alice.call(2, &request).await.error_code, 0);
+
+    // The partitions have a valid acknowledgement, an invalid one, and none.
+    let mut partitions = Vec::new();
+    for (partition_index, acknowledge_type) in [(0, Some(1)), (1, Some(9)), (2, None)] {
+        let batch = acknowledge_type.map(|kind| ShareAcknowledgementBatch {
+            acknowledge_types: vec![kind],
+            ..ShareAcknowledgementBatch::default()
+        });
+        partitions.push(ShareFetchPartition {
+            partition_index,
+            acknowledgement_batches: batch.into_iter().collect(),
+            ..ShareFetchPartition::default()
+        });
+    }
+    request.share_session_epoch = 1;
+    request.topics = vec![ShareFetchTopic { topic_id: topic.id, partitions, ..ShareFetchTopic::default() }];
+
+    let answer = alice.call(2, &request).await;
+    let mut codes: Vec<_> = answer.responses[0]
+        .partitions
+        .iter()
+        .map(|partition| (partition.partition_index, partition.error_code, partition.acknowledge_error_code))
+        .collect();
+    codes.sort_unstable();
+    assert_eq!(codes, [(0, TOPIC, TOPIC), (1, TOPIC, INVALID_REQUEST), (2, TOPIC, TOPIC)]);
     server.server.stop().await;
 }
 

@@ -669,6 +669,35 @@ async fn invalid_requests_are_refused() {
 }
 
 #[tokio::test]
+async fn partitions_without_acknowledgements_are_answered_only_beside_valid_ones() {
+    let server = Server::start().await;
+    let mut client = server.connect().await;
+    let group = Group::new(&mut client, 2).await;
+    produce(&mut client, &group.topic, &["a"]).await;
+    let mut member = group.member();
+    assert_eq!(ranges(&member.get(&mut client, &[0, 1]).await), [(0, 0, 1)]);
+
+    let invalid = ErrorCode::InvalidRequest.code();
+    let unknown = ErrorCode::UnknownTopicOrPartition.code();
+    for (kind, expected) in
+        [(9, vec![(0, invalid), (7, unknown)]), (ACCEPT, vec![(0, 0), (1, 0), (7, unknown)])]
+    {
+        let mut request = ShareFetchRequest { max_wait_ms: 0, ..member.fetch(&[0, 1, 7]) };
+        request.topics[0].partitions[0].acknowledgement_batches = vec![acknowledgement(0, 0, &[kind])];
+
+        let answer = member.call(&mut client, &request).await;
+        let mut codes: Vec<_> = answer.responses[0]
+            .partitions
+            .iter()
+            .map(|partition| (partition.partition_index, partition.acknowledge_error_code))
+            .collect();
+        codes.sort_unstable();
+        assert_eq!(codes, expected);
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn record_locks_are_renewed_and_limited() {
     let server = Server::start().await;
     let mut client = server.connect().await;

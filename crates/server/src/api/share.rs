@@ -35,14 +35,14 @@ pub(super) fn member(
         context.broker.shares.clear();
         return Err(disabled.code);
     }
-    let may_be = |id: &&str| !id.is_empty() && id.chars().count() <= MEMBER_ID_CHARS_MAX;
-    match (group_id, member_id.filter(may_be)) {
-        (Some(group_id), Some(member_id)) => {
-            context.check_group(Operation::Read, group_id)?;
-            Ok(ShareMember { group_id: group_id.into(), member_id: member_id.into() })
-        }
-        _ => Err(context.reject(ErrorCode::InvalidRequest)),
-    }
+
+    let group_id = group_id.ok_or_else(|| context.reject(ErrorCode::InvalidRequest))?;
+    context.check_group(Operation::Read, group_id)?;
+
+    let member_id = member_id
+        .filter(|id| !id.is_empty() && id.chars().count() <= MEMBER_ID_CHARS_MAX)
+        .ok_or_else(|| context.reject(ErrorCode::InvalidRequest))?;
+    Ok(ShareMember { group_id: group_id.into(), member_id: member_id.into() })
 }
 
 /// Acknowledgements of a request for one partition.
@@ -59,19 +59,16 @@ pub(super) async fn acknowledge(
     (version, is_renew): (i16, bool),
 ) -> Vec<(TopicIdPartition, Result<(), ApiError>)> {
     let image = context.broker.metadata.image();
-    let acknowledges = all.iter().any(|one| !one.batches.is_empty());
     let mut answers = Vec::with_capacity(all.len());
     let mut pending = Vec::new();
+    let mut empty = Vec::new();
+    let mut has_valid_batches = false;
     for one in all {
         let outcome = check(context, &image, &one, version, is_renew);
         match outcome {
-            Ok(()) if one.batches.is_empty() => {
-                // Kafka omits partitions without an acknowledgement.
-                if acknowledges {
-                    answers.push((one.partition, Ok(())));
-                }
-            }
+            Ok(()) if one.batches.is_empty() => empty.push((one.partition, Ok(()))),
             Ok(()) => {
+                has_valid_batches = true;
                 let batches: Vec<_> = one.batches.into_iter().map(acknowledgement).collect();
                 count(context, &image, one.partition.0, false);
                 match context.broker.shares.acknowledge(member, one.partition, &batches) {
@@ -82,6 +79,12 @@ pub(super) async fn acknowledge(
             Err(code) => answers.push((one.partition, Err(code.into()))),
         }
     }
+
+    // Kafka answers for partitions without acknowledgements only if another one has valid ones.
+    if has_valid_batches {
+        answers.append(&mut empty);
+    }
+
     answers.extend(join_all(pending).await);
     for ((topic_id, _), outcome) in &answers {
         if outcome.is_err() {
@@ -108,6 +111,7 @@ fn acknowledgement(batch: ShareAcknowledgementBatch) -> Acknowledgement {
     Acknowledgement { first: batch.first_offset, last: batch.last_offset, types: batch.acknowledge_types }
 }
 
+/// Checks the acknowledgements of one partition, in the order that gives Kafka's error.
 fn check(
     context: &Context,
     image: &Image,
@@ -116,10 +120,25 @@ fn check(
     is_renew: bool,
 ) -> Result<(), ErrorCode> {
     let (topic_id, partition) = one.partition;
-    let topic = context.topic(image, TopicRef::Id(topic_id), Operation::Read)?;
+    let topic = resolve::topic(image, TopicRef::Id(topic_id)).map_err(|code| context.reject(code))?;
+    check_batches(&one.batches, version, is_renew)?;
+    context.check_topic(Operation::Read, &topic.name)?;
+
+    match resolve::partition(&context.broker, topic, partition) {
+        // Without acknowledgements there is nothing that only the leader can do.
+        Err(ErrorCode::NotLeaderOrFollower) if one.batches.is_empty() => Ok(()),
+        found => found.map(drop),
+    }
+}
+
+fn check_batches(
+    batches: &[ShareAcknowledgementBatch],
+    version: i16,
+    is_renew: bool,
+) -> Result<(), ErrorCode> {
     let kind_max = if version >= RENEW_FROM { RENEW } else { RENEW - 1 };
     let mut before = -1;
-    for batch in &one.batches {
+    for batch in batches {
         let types = &batch.acknowledge_types;
         let records = batch.last_offset.checked_sub(batch.first_offset);
         let fits = types.len() == 1
@@ -130,10 +149,7 @@ fn check(
         }
         before = batch.last_offset;
     }
-    if one.batches.is_empty() {
-        return Ok(());
-    }
-    resolve::partition(&context.broker, topic, partition).map(drop)
+    Ok(())
 }
 
 /// Returns the leader of a partition of another broker for the response, and adds its endpoint.

@@ -159,7 +159,7 @@ fn take_acknowledged(request: &mut ShareFetchRequest) -> Vec<Acknowledged> {
             batches: std::mem::take(&mut partition.acknowledgement_batches),
         })
     });
-    partitions.filter(|one| !one.batches.is_empty()).collect()
+    partitions.collect()
 }
 
 /// Delays the response when there is no room for another session, so that the client does not retry at once.
