@@ -18,6 +18,7 @@ const (
 	combinedNode   = "a single node without a controller listener"
 	abortable      = "a write outside the producer's transaction"
 	deferredBatch  = "a batch that may have overtaken a refused one"
+	shareLimits    = "ShareFetch with a negative limit or a batch size of 0"
 	restartEpochs  = "leader epochs after a restart"
 )
 
@@ -127,12 +128,36 @@ var accepted = []rule{
 			return m.world.log.skipsAborted && max(difference, -difference) <= m.world.skippedOffsets()
 		}},
 	{row: "the start offset of a share partition", field: `DescribeShareGroupOffsets.*StartOffset`, when: func(m *mismatch) bool {
-		return m.world.log.skipsAborted && number(m.kafka) < number(m.klamm) && number(m.klamm) <= m.world.nextUnsettledRecord(number(m.kafka))
+		w := m.world
+		return w.log.skipsAborted && w.ownPartition == partition{} && number(m.kafka) < number(m.klamm) &&
+			number(m.klamm) <= w.nextUnsettledRecord(w.name("g"), w.sharedPartition(), number(m.kafka))
+	}},
+	{row: "the start offset of a share partition", field: `DescribeShareGroupOffsets.*StartOffset`, when: func(m *mismatch) bool {
+		p := m.world.ownPartition
+		start := m.world.log.starts[p]
+		return start > 0 && number(m.kafka) < number(m.klamm) &&
+			number(m.klamm) <= m.world.nextUnsettledRecord(p.topic, p, max(start, number(m.kafka)))
 	}},
 	{row: "AlterShareGroupOffsets for only missing partitions of a topic", field: `DescribeShareGroupOffsets.*\.(StartOffset|Lag)`, klamm: "-1",
 		when: func(m *mismatch) bool {
 			return m.world.log.hasRefusedReset && m.inKafka.child("StartOffset").value == "0" && m.inKlamm.child("StartOffset").value == "-1"
 		}},
+	{row: "a share fetch from a batch that DeleteRecords has cut", field: `ShareFetch.Topics.Partitions.(AcquiredRecords.*|Delivered)`, diverges: true,
+		when: func(m *mismatch) bool {
+			return m.world.acquiresDeleted(m.exchange) && !m.world.acquiresDeleted(m.klammExchange)
+		}},
+	{row: "ShareFetch or ShareAcknowledge for an unknown topic id, with an authorizer", field: `Share(Fetch|Acknowledge).ErrorCode`,
+		kafka: "UNKNOWN_SERVER_ERROR", klamm: noError, diverges: true, when: func(m *mismatch) bool {
+			return m.klammExchange.hasOnly("UNKNOWN_TOPIC_ID")
+		}},
+	{row: "a share session across the deletion of a topic", field: `ShareFetch.Topics(.Partitions.ErrorCode)?`,
+		kafka: "UNKNOWN_TOPIC_OR_PARTITION|UNKNOWN_SERVER_ERROR|absent", when: func(m *mismatch) bool {
+			return len(m.exchange.request.(*kmsg.ShareFetchRequest).Topics) == 0 && m.klammExchange.hasOnly("UNKNOWN_TOPIC_ID")
+		}},
+	{row: shareLimits, field: "ShareFetch.Topics", klamm: absent, diverges: true, when: requestHas("Max(Bytes|Records):-1 ")},
+	{row: shareLimits, field: `ShareFetch.Topics.Partitions.AcquiredRecords.*`, diverges: true, when: func(m *mismatch) bool {
+		return m.exchange.request.(*kmsg.ShareFetchRequest).BatchSize < 1
+	}},
 
 	// Administration.
 	{row: combinedNode, field: "ApiVersions.ApiKeys", kafka: absent,
@@ -167,6 +192,9 @@ var accepted = []rule{
 		when: requestHas(`ResourceType:16 .*} {Name:`)},
 	{row: twoErrors, field: `.*OffsetCommit.*ErrorCode`, kafka: "OFFSET_METADATA_TOO_LARGE|NONE", klamm: "STALE_MEMBER_EPOCH|ILLEGAL_GENERATION",
 		diverges: true, when: func(m *mismatch) bool { return slices.Contains(m.exchange.errors, "OFFSET_METADATA_TOO_LARGE") }},
+	{row: twoErrors, field: "ShareFetch.ErrorCode", kafka: noError, klamm: "UNKNOWN_SERVER_ERROR", when: func(m *mismatch) bool {
+		return m.exchange.hasOnly("TOPIC_AUTHORIZATION_FAILED") && m.exchange.request.(*kmsg.ShareFetchRequest).ShareAcquireMode > 1
+	}},
 	{row: refusalFields, field: `DescribeUserSCRAMCredentials.Results|(AlterPartitionAssignments|ListPartitionReassignments|ElectLeaders).Topics`,
 		klamm: absent, when: func(m *mismatch) bool {
 			return m.exchange.answer.child("ErrorCode").value == "CLUSTER_AUTHORIZATION_FAILED"

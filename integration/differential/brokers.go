@@ -191,6 +191,17 @@ func (b *broker) checkRunning(when string) {
 	}
 }
 
+// residentBytes leaves out mapped files, which the kernel can drop.
+func (b *broker) residentBytes() int {
+	status, err := os.ReadFile(fmt.Sprint("/proc/", b.process.Pid, "/status"))
+	_, rest, _ := strings.Cut(string(status), "RssAnon:")
+	var kilobytes int
+	if _, unreadable := fmt.Sscan(rest, &kilobytes); err != nil || unreadable != nil {
+		panic("the status of the process has no resident memory")
+	}
+	return kilobytes << 10
+}
+
 func (b *broker) stop(signal syscall.Signal) {
 	if b.process != nil && b.process.Signal(syscall.Signal(0)) == nil {
 		syscall.Kill(-b.process.Pid, signal)

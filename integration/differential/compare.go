@@ -72,8 +72,13 @@ func (n *node) equals(other *node) bool {
 
 var symbolicValue = regexp.MustCompile(`^([A-Z_]+|[a-z ]+)$`)
 
+var numbers = regexp.MustCompile(`\d+`)
+
 // signature is what stays the same while a sequence shrinks.
 func (m *mismatch) signature() string {
+	if m.kafka == completed {
+		return m.field + ": " + numbers.ReplaceAllString(m.klamm, "N")
+	}
 	if symbolicValue.MatchString(m.kafka) && symbolicValue.MatchString(m.klamm) {
 		return fmt.Sprintf("%s: Kafka %s, klamm %s", m.field, m.kafka, m.klamm)
 	}

@@ -87,11 +87,26 @@ func (p *pair) newGame(s *sequence) *game {
 	return g
 }
 
+// turns lets a heavy sequence run alone, between the steps of the others.
+var turns sync.RWMutex
+
 // advance plays until the sequence ends or needs another restart, which it returns.
 func (g *game) advance(after restartKind) restartKind {
+	isHeavy := g.sequence.profile.isHeavy
+	if isHeavy {
+		turns.Lock()
+		defer turns.Unlock()
+	} else {
+		turns.RLock()
+		defer turns.RUnlock()
+	}
 	for _, s := range g.sequence.steps[g.stepsPlayed:] {
 		if s.needs != noRestart && s.needs != after {
 			return s.needs
+		}
+		if !isHeavy {
+			turns.RUnlock()
+			turns.RLock()
 		}
 		g.stepsPlayed++
 		g.kafka.run(s.action, s.seed)
@@ -134,8 +149,9 @@ func (g *game) compareStep() bool {
 		g.difference = &mismatch{path: what, field: what, kafka: kafka, klamm: klamm, world: g.kafka}
 		return false
 	}
+	diverges := false
 	for i, kafka := range g.kafka.exchanges[:min(len(g.kafka.exchanges), len(g.klamm.exchanges))] {
-		klamm, diverges := g.klamm.exchanges[i], false
+		klamm := g.klamm.exchanges[i]
 		if kafka.answer.name != klamm.answer.name {
 			return differ("the next request", kafka.answer.name, klamm.answer.name)
 		}
@@ -151,15 +167,18 @@ func (g *game) compareStep() bool {
 				g.difference = &m
 			}
 		}
-		if diverges || g.difference != nil {
+		if g.difference != nil || diverges && g.kafka.ownPartition == (partition{}) {
 			return false
 		}
 		kafka.answer.children = nil
+		if diverges {
+			break
+		}
 	}
 	if g.kafka.trouble != "" || g.klamm.trouble != "" {
 		return differ("the step", cmp.Or(g.kafka.trouble, completed), cmp.Or(g.klamm.trouble, completed))
 	}
-	if len(g.kafka.exchanges) != len(g.klamm.exchanges) {
+	if !diverges && len(g.kafka.exchanges) != len(g.klamm.exchanges) {
 		return differ("the number of answers", fmt.Sprint(len(g.kafka.exchanges)), fmt.Sprint(len(g.klamm.exchanges)))
 	}
 	return true

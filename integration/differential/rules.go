@@ -25,7 +25,7 @@ type rule struct {
 	when                func(*mismatch) bool
 	// If set, the rule holds only for releases of Kafka before this one.
 	before string
-	// The states of the brokers differ afterwards, so the sequence ends.
+	// The states of the brokers differ afterwards, so the sequence ends, or only the step if it has its own partition.
 	diverges bool
 }
 
@@ -76,6 +76,25 @@ func requestHas(pattern string) func(*mismatch) bool {
 }
 
 func isRefused(m *mismatch) bool { return m.inKafka.child("ErrorCode").value != noError }
+
+// sharedPartitionIn returns the first partition of a share response.
+func sharedPartitionIn(e *exchange) *node {
+	for _, topic := range e.answer.child("Topics").children {
+		return topic.child("Partitions").child("[0]")
+	}
+	return &node{value: absent}
+}
+
+// acquiresDeleted is true if the first record of a ShareFetch response is before the log start of the step's own partition.
+func (w *world) acquiresDeleted(e *exchange) bool {
+	first := sharedPartitionIn(e).child("AcquiredRecords").child("[]").child("FirstOffset").value
+	return first != absent && number(first) < w.log.starts[w.ownPartition]
+}
+
+// hasOnly is true if the answer has errors, and no other than this one.
+func (e *exchange) hasOnly(name string) bool {
+	return slices.Equal(slices.Compact(slices.Clone(e.errors)), []string{name})
+}
 
 func number(text string) int64 {
 	value, _ := strconv.ParseInt(text, 10, 64)

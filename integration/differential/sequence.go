@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const stepsPerSequence = 400
+const stepsPerSequence, heavySteps = 400, 3
 
 type restartKind int
 
@@ -51,6 +51,9 @@ type profile struct {
 	steps     weighted
 	// Batches may be malformed, and have any size and timestamp.
 	hasOddBatches bool
+	// The steps fill klamm's budget for responses or measure its memory, so no other sequence may run meanwhile. They are also slow and
+	// store much, so there are only heavySteps of them, and no restarts.
+	isHeavy bool
 }
 
 var groupSteps = weighted{{120, (*world).commit}, {25, (*world).commitInTransaction}, {15, (*world).endTransaction},
@@ -91,6 +94,15 @@ var profiles = []*profile{
 	{name: "share", since: "4.2", describer: kmsg.ShareGroupDescribe, setUp: (*world).setUpShares, steps: weighted{
 		{150, (*world).produceForShares}, {450, (*world).shareRequest}, {150, (*world).shareHeartbeat}, {100, (*world).describeShareOffsets},
 		{12, (*world).resetShareOffsets}, {80, (*world).describeGroup}, {20, (*world).fetchOffsets}, {2, (*world).expireShareLocks}}},
+	{name: "share-errors", since: "4.2", setUp: (*world).setUpShareErrors, steps: weighted{{80, (*world).produceForShares},
+		{300, (*world).shareRequest}, {250, (*world).shareFetchWithMistake}, {100, (*world).describeShareOffsets},
+		{15, inOwnTopic((*world).deleteSharedRecords)}, {15, (*world).closeInShareFetch}, {15, (*world).denySharer},
+		{5, (*world).shareFetchWithoutGroup}, {8, inOwnTopic((*world).deleteSharedTopic)}, {5, inOwnTopic((*world).breakShareFetch)}}},
+	{name: "pruning", setUp: (*world).setUpPruning, steps: weighted{{500, (*world).produce}, {90, (*world).endTransaction},
+		{150, (*world).listOffsets}, {100, (*world).compareLaterRecords}, {40, (*world).describeProducers}, {10, (*world).deleteRecords},
+		{12, (*world).prune}, {2, (*world).expireRecords}}},
+	{name: "large", isHeavy: true, setUp: (*world).setUpLargeBatches, steps: weighted{{1, (*world).readLargeBatches}}},
+	{name: "stalled", isHeavy: true, setUp: (*world).setUpLargeBatches, steps: weighted{{1, (*world).stallClients}}},
 }
 
 func selectedProfiles() map[string]bool {
@@ -115,12 +127,16 @@ func generate(seed int64) *sequence {
 		actions = append(actions, slices.Repeat([]func(*world){entry.action}, entry.weight)...)
 	}
 	s.steps = []step{{action: (*world).setUp, seed: random.Uint64()}}
-	for range stepsPerSequence {
+	count := stepsPerSequence
+	if s.profile.isHeavy {
+		count = heavySteps
+	}
+	for range count {
 		s.steps = append(s.steps, step{action: actions[random.IntN(len(actions))], seed: random.Uint64()})
 	}
 	s.steps = append(s.steps, step{action: (*world).survey})
 	// Five has no factor in common with the number of profiles, so each of them gets restarts.
-	if *restarts && seed%5 == 0 {
+	if *restarts && seed%5 == 0 && !s.profile.isHeavy {
 		s.steps = slices.Insert(s.steps, 1+random.IntN(stepsPerSequence), step{action: (*world).resume, needs: crash})
 		s.steps = append(s.steps, step{action: (*world).resume, needs: expiry})
 	}

@@ -9,7 +9,10 @@ import (
 )
 
 func (w *world) deleteRecords() {
-	topics := w.someTopics(2, func(p partition) fields { return fields{"Offset": mostly(w, 8, w.someOffset(p), latest)} })
+	w.deleteRecordsOf(w.someTopics(2, func(p partition) fields { return fields{"Offset": mostly(w, 8, w.someOffset(p), latest)} }))
+}
+
+func (w *world) deleteRecordsOf(topics list) {
 	for _, topic := range w.do(kmsg.DeleteRecords, fields{"TimeoutMillis": minute, "Topics": topics}).(*kmsg.DeleteRecordsResponse).Topics {
 		for _, p := range topic.Partitions {
 			if p.ErrorCode == 0 {
@@ -33,6 +36,11 @@ func (w *world) rollSegments() {
 	for _, p := range []*producer{w.producer(2), w.producer(3)} {
 		w.initProducer(p, fields{})
 	}
+	w.rollSegmentsInTransactions()
+}
+
+// rollSegmentsInTransactions leaves the transactions open, so the cleaner must stop before them.
+func (w *world) rollSegmentsInTransactions() {
 	for _, leap := range []int64{0, 0, day} {
 		w.log.age -= leap
 		for _, to := range w.partitions()[:2] {
@@ -45,10 +53,43 @@ func (w *world) compact() {
 	w.rollSegments()
 	w.configure(topicResource, "a", "cleanup.policy=compact")
 	for _, p := range w.partitions()[:2] {
-		await("the cleaner", func() bool { return len(w.consume(p, w.log.ends[p]-3)) == 2 })
+		await("the cleaner", func() bool { return w.isCompacted(p) })
 		w.compareRecords(p)
 	}
 	w.configure(topicResource, "a", "cleanup.policy=delete")
+}
+
+// isCompacted tells whether the cleaner has reached the last records that rollSegments wrote.
+func (w *world) isCompacted(p partition) bool { return len(w.consume(p, w.log.ends[p]-3)) == 2 }
+
+// setUpPruning leaves the cleaner on, so it runs whenever a step rolls a segment.
+func (w *world) setUpPruning() {
+	w.setUpCleanup()
+	w.configure(topicResource, "a", "cleanup.policy=compact,delete")
+	w.prune()
+}
+
+// prune deletes records while the cleaner works, which must leave the same records in any order.
+func (w *world) prune() {
+	if w.oneIn(2) {
+		w.rollSegmentsInTransactions()
+		for range w.between(0, 8) {
+			pick(w, (*world).produce, (*world).produce, (*world).endTransaction, (*world).deleteRecords)(w)
+		}
+	}
+	w.rollSegments()
+
+	for _, p := range w.partitions()[:2] {
+		start := w.log.starts[p]
+		target := int64(w.between(int(start), int(w.log.ends[p]-3)))
+		await("the cleaner", func() bool {
+			start += (target - start + 3) / 4
+			w.ask(kmsg.DeleteRecords, fields{"TimeoutMillis": minute, "Topics": p.with(fields{"Offset": start})})
+			return w.isCompacted(p)
+		})
+		w.deleteRecordsOf(p.with(fields{"Offset": target}))
+		w.compareRecords(p)
+	}
 }
 
 // expireRecords deletes the closed segments of topic a by size, and those of a new topic by time.

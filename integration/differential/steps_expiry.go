@@ -78,10 +78,9 @@ func (w *world) expireShareLocks() {
 	p := w.sharedPartition()
 	w.write(w.producer(0), p, newBatch(record{timestamp: w.someTimestamp()}))
 	group := fmt.Sprint("locks", w.log.ends[p])
-	m := w.newShareMember(group, 0)
-	defer m.close()
 	w.configure(groupResource, group, "share.record.lock.duration.ms=1000")
-	w.do(kmsg.AlterShareGroupOffsets, fields{"GroupID": m.group, "Topics": p.with(fields{"StartOffset": w.log.ends[p] - 1})})
+	m := w.newShareGroup(group, p, w.log.ends[p]-1)
+	defer m.close()
 	w.joinShareGroup(&m)
 	w.shareFetch(&m, 500)
 	// The next fetch acknowledges nothing, and waits for the lock to expire.

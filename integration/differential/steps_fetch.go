@@ -152,6 +152,16 @@ func (w *world) compareRecords(p partition) {
 	w.observe(allRecords, facts...)
 }
 
+// compareLaterRecords starts anywhere in a log, such as within an aborted transaction.
+func (w *world) compareLaterRecords() {
+	p := pick(w, w.partitions()...)
+	w.observe(allRecords, leaf("Digest", w.digest(w.consume(p, w.someOffset(p)))))
+}
+
+func (w *world) describeProducers() {
+	w.do(kmsg.DescribeProducers, fields{"Topics": w.someTopics(2, nil)})
+}
+
 func (w *world) listOffsets() {
 	special := pick[int64](w, 0, 0, 0, 0, 0, latest, latest, earliest, largestTimestamp, largestTimestamp, -4, -5, -6, -7)
 	version := w.version(kmsg.ListOffsets)
@@ -177,6 +187,6 @@ func (w *world) describeLog() {
 	case 1:
 		w.do(kmsg.DescribeLogDirs, fields{"Topics": w.someTopics(2, nil)})
 	default:
-		w.do(kmsg.DescribeProducers, fields{"Topics": w.someTopics(2, nil)})
+		w.describeProducers()
 	}
 }

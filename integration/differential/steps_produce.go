@@ -23,15 +23,15 @@ type logState struct {
 	isRecompressed bool
 	// The share group skips records of aborted transactions.
 	skipsAborted bool
-	// Offsets that the share group gets no more.
-	isSettled map[int64]bool
+	// Records that a share group gets no more.
+	isSettled map[groupOffset]bool
 	// The share group was asked to reset a missing partition of its topic.
 	hasRefusedReset bool
 }
 
 func newLogState() logState {
 	return logState{starts: map[partition]int64{}, ends: map[partition]int64{}, acknowledged: map[string]string{},
-		expected: map[string]int32{}, isSettled: map[int64]bool{}, age: 5 * minute, timestamps: []int64{0}}
+		expected: map[string]int32{}, isSettled: map[groupOffset]bool{}, age: 5 * minute, timestamps: []int64{0}}
 }
 
 func (w *world) someTimestamp() int64 {

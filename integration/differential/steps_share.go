@@ -10,7 +10,7 @@ import (
 )
 
 // Types of acknowledgements.
-const accept, release, reject, renew = 1, 2, 3, 4
+const gap, accept, release, reject, renew = 0, 1, 2, 3, 4
 
 const closingSession, deliveryLimit = -1, 5
 
@@ -18,10 +18,16 @@ type shareMember struct {
 	membership
 	connection
 	group        string
+	partition    partition
 	version      int
 	acquireMode  int
 	sessionEpoch int
 	acquired     []int64
+}
+
+type groupOffset struct {
+	group  string
+	offset int64
 }
 
 func (m *shareMember) endSession() {
@@ -37,18 +43,26 @@ func (w *world) skippedOffsets() int64 {
 }
 
 // nextUnsettledRecord returns the offset of the first committed record from this one on that is still to be delivered, or the end of the log.
-func (w *world) nextUnsettledRecord(offset int64) int64 {
-	for _, r := range w.consume(w.sharedPartition(), offset) {
-		if !w.log.isSettled[r.offset] {
+func (w *world) nextUnsettledRecord(group string, p partition, offset int64) int64 {
+	for _, r := range w.consume(p, offset) {
+		if !w.log.isSettled[groupOffset{group, r.offset}] {
 			return r.offset
 		}
 	}
-	return w.offsetAt(w.sharedPartition(), latest)
+	return w.offsetAt(p, latest)
 }
 
 func (w *world) newShareMember(group string, index int) shareMember {
 	return shareMember{membership: membership{id: fmt.Sprintf("AAAAAAAAAAAAAAAAAAA%dAA", index)}, connection: connection{port: w.broker.port},
-		group: w.name(group), version: w.version(kmsg.ShareFetch), acquireMode: w.between(0, 1)}
+		group: w.name(group), partition: w.sharedPartition(), version: w.version(kmsg.ShareFetch), acquireMode: w.between(0, 1)}
+}
+
+// newShareGroup returns a member of a group that starts at this offset.
+func (w *world) newShareGroup(group string, p partition, offset int64) shareMember {
+	m := w.newShareMember(group, 0)
+	m.partition = p
+	w.do(kmsg.AlterShareGroupOffsets, fields{"GroupID": m.group, "Topics": p.with(fields{"StartOffset": offset})})
+	return m
 }
 
 func (w *world) setUpShares() {
@@ -120,7 +134,7 @@ func (w *world) shareRequest() {
 	m := &w.sharers[w.between(0, 1)]
 	switch w.joinShareGroup(m); {
 	case w.oneIn(30):
-		w.doOn(&m.connection, kmsg.ShareAcknowledge, m.version, fields{"GroupID": m.group, "MemberID": m.id, "ShareSessionEpoch": m.sessionEpoch + 5})
+		w.inShareSession(m, kmsg.ShareAcknowledge, nil, fields{"ShareSessionEpoch": m.sessionEpoch + 5, "Topics": nil})
 	case w.oneIn(25):
 		w.closeShareSession(m)
 	case w.oneIn(4) || len(m.acquired) == 0:
@@ -128,36 +142,77 @@ func (w *world) shareRequest() {
 		w.write(w.producer(0), w.sharedPartition(), w.someBatch())
 		w.shareFetch(m, pick(w, 1, 3, 10, 500))
 	case w.oneIn(15) && m.version >= 2:
-		batches := list{{"FirstOffset": m.acquired[0], "LastOffset": m.acquired[0], "AcknowledgeTypes": []int{renew}}}
+		batches := list{acknowledgement(m.acquired[0], m.acquired[0], renew)}
 		w.inShareSession(m, kmsg.ShareAcknowledge, batches, fields{"IsRenewAck": !w.oneIn(8)})
 	case w.oneIn(20):
 		offset := pick(w, m.acquired[0], w.log.ends[w.sharedPartition()]+9)
-		batches := list{{"FirstOffset": offset, "LastOffset": offset, "AcknowledgeTypes": pick(w, []int{}, []int{9}, []int{accept, accept})}}
+		batches := list{acknowledgement(offset, offset, pick(w, []int{}, []int{9}, []int{accept, accept})...)}
 		w.inShareSession(m, kmsg.ShareAcknowledge, batches, fields{})
 	default:
 		w.acknowledge(m, pick(w, 1, 3, 1000, 1000))
 	}
 }
 
-func (w *world) inShareSession(m *shareMember, key kmsg.Key, acknowledgements list, f fields) kmsg.Response {
-	f.with(fields{"GroupID": m.group, "MemberID": m.id, "ShareSessionEpoch": m.sessionEpoch,
-		"Topics": w.sharedPartition().with(fields{"AcknowledgementBatches": acknowledgements})})
-	m.sessionEpoch++
-	return w.doOn(&m.connection, key, m.version, f)
+// inShareSession sends the session's next request, with the given fields in place of the usual ones, and learns what it has changed.
+func (w *world) inShareSession(m *shareMember, key kmsg.Key, acknowledgements list, changes fields) kmsg.Response {
+	if w.user.exists && m.socket == nil {
+		m.port = w.user.port
+		w.logIn(&m.connection, 2, w.name("u"), saltedPassword)
+	}
+	f := fields{"GroupID": m.group, "MemberID": m.id, "ShareSessionEpoch": m.sessionEpoch,
+		"Topics": m.partition.with(fields{"AcknowledgementBatches": acknowledgements})}.with(changes)
+	response := w.doOn(&m.connection, key, m.version, f)
+
+	answer := &w.last().answer
+	// Both brokers count a request that fails after the checks of the session.
+	if code := answer.child("ErrorCode").value; code != noError && code != "UNKNOWN_SERVER_ERROR" {
+		return response
+	}
+	m.sessionEpoch = f["ShareSessionEpoch"].(int) + 1
+
+	topic := answer.child("Topics").child("[" + w.alias("id", w.topicID(m.partition.topic)) + "]")
+	if topic.value == present && len(topic.errors()) == 0 {
+		w.learnAcknowledged(m, acknowledgements)
+	}
+	return response
+}
+
+func (w *world) learnAcknowledged(m *shareMember, acknowledgements list) {
+	for _, b := range acknowledgements {
+		first, last, types := b["FirstOffset"].(int64), b["LastOffset"].(int64), b["AcknowledgeTypes"].([]int)
+		drop(&m.acquired, func(offset int64) bool {
+			if offset < first || offset > last {
+				return false
+			}
+			kind := types[int(offset-first)%len(types)]
+			if kind != release && kind != renew {
+				w.log.isSettled[groupOffset{m.group, offset}] = true
+			}
+			return kind != renew
+		})
+	}
 }
 
 func (w *world) shareFetch(m *shareMember, maxRecords int) {
-	// Kafka may serve the fetch before a release takes effect.
-	batches := w.acknowledgements(m, pick(w, 0, 3, 1000), accept, reject)
-	response := w.inShareSession(m, kmsg.ShareFetch, batches, fields{"MaxWaitMillis": patience.Milliseconds() / 2, "MinBytes": 1, "MaxBytes": 1 << 20,
-		"MaxRecords": maxRecords, "BatchSize": pick(w, 2, 500, 500), "ShareAcquireMode": m.acquireMode})
-	for _, topic := range response.(*kmsg.ShareFetchResponse).Topics {
+	w.sendShareFetch(m, w.someAcknowledgements(m), fields{"MaxRecords": maxRecords})
+}
+
+// someAcknowledgements are valid ones for a fetch. They release nothing, because Kafka may serve the fetch before that takes effect.
+func (w *world) someAcknowledgements(m *shareMember) list {
+	if batches := w.acknowledgements(m, pick(w, 0, 3, 1000), accept, reject); m.sessionEpoch != 0 {
+		return batches
+	}
+	return nil
+}
+
+func (w *world) sendShareFetch(m *shareMember, acknowledgements list, changes fields) {
+	f := fields{"MaxWaitMillis": patience.Milliseconds() / 2, "MinBytes": 1, "MaxBytes": 1 << 20, "MaxRecords": 500,
+		"BatchSize": pick(w, 2, 500, 500), "ShareAcquireMode": m.acquireMode}.with(changes)
+	for _, topic := range w.inShareSession(m, kmsg.ShareFetch, acknowledgements, f).(*kmsg.ShareFetchResponse).Topics {
 		for _, run := range topic.Partitions[0].AcquiredRecords {
 			for offset := run.FirstOffset; offset <= run.LastOffset; offset++ {
 				m.acquired = append(m.acquired, offset)
-				if m.group == w.name("g") {
-					w.log.isSettled[offset] = run.DeliveryCount == deliveryLimit
-				}
+				w.log.isSettled[groupOffset{m.group, offset}] = run.DeliveryCount == deliveryLimit
 			}
 		}
 	}
@@ -182,24 +237,23 @@ func (w *world) acknowledge(m *shareMember, count int) {
 	w.inShareSession(m, kmsg.ShareAcknowledge, w.acknowledgements(m, count, accept, accept, release, release, reject), fields{})
 }
 
-// acknowledgements settles the member's oldest records.
+func acknowledgement(first, last int64, types ...int) fields {
+	return fields{"FirstOffset": first, "LastOffset": last, "AcknowledgeTypes": types}
+}
+
+// acknowledgements returns those for the member's oldest records.
 func (w *world) acknowledgements(m *shareMember, count int, choices ...int) (batches list) {
-	for count = min(count, len(m.acquired)); count > 0; {
+	for offsets := m.acquired[:min(count, len(m.acquired))]; len(offsets) > 0; {
 		run := 1
-		for run < count && m.acquired[run] == m.acquired[0]+int64(run) {
+		for run < len(offsets) && offsets[run] == offsets[0]+int64(run) {
 			run++
 		}
 		types := make([]int, pick(w, 1, run))
 		for i := range types {
 			types[i] = pick(w, choices...)
 		}
-		for i, offset := range m.acquired[:run] {
-			if m.group == w.name("g") && types[i%len(types)] != release {
-				w.log.isSettled[offset] = true
-			}
-		}
-		batches = append(batches, fields{"FirstOffset": m.acquired[0], "LastOffset": m.acquired[run-1], "AcknowledgeTypes": types})
-		m.acquired, count = m.acquired[run:], count-run
+		batches = append(batches, acknowledgement(offsets[0], offsets[run-1], types...))
+		offsets = offsets[run:]
 	}
 	return batches
 }
@@ -208,13 +262,16 @@ func (w *world) acknowledgements(m *shareMember, count int, choices ...int) (bat
 func (w *world) closeShareSession(m *shareMember) {
 	if m.sessionEpoch > 0 {
 		w.acknowledge(m, len(m.acquired))
-		m.sessionEpoch = closingSession
-		w.inShareSession(m, kmsg.ShareAcknowledge, nil, fields{})
-		// Kafka drops its copy of the partition's state with the group's last connection, before it reads the second probe.
-		m.endSession()
-		w.offsetAt(w.sharedPartition(), latest)
-		w.offsetAt(w.sharedPartition(), latest)
+		w.inShareSession(m, kmsg.ShareAcknowledge, nil, fields{"ShareSessionEpoch": closingSession})
+		w.disconnectSharer(m)
 	}
+}
+
+func (w *world) disconnectSharer(m *shareMember) {
+	// Kafka drops its copy of the partition's state with the group's last connection, before it reads the second probe.
+	m.endSession()
+	w.offsetAt(m.partition, latest)
+	w.offsetAt(m.partition, latest)
 }
 
 func (w *world) describeShareOffsets() {

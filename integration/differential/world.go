@@ -62,6 +62,8 @@ type world struct {
 	random    *rand.Rand
 	exchanges []*exchange
 	trouble   string
+	// Set by a step that works on a topic and a group of its own. If the brokers diverge there, the sequence can go on.
+	ownPartition partition
 
 	willRestart, hasRestarted bool
 	topicIDs                  map[string][16]byte
@@ -86,6 +88,7 @@ type notOffered struct{}
 // run plays a step. A step may assume the shape of a response: if it panics, that is reported as a difference.
 func (w *world) run(action func(*world), seed uint64) {
 	w.random, w.exchanges, w.trouble = rand.New(rand.NewPCG(seed, 0)), nil, ""
+	w.ownPartition = partition{}
 	defer func() {
 		if cause := recover(); cause != nil && cause != (notOffered{}) {
 			w.trouble = fmt.Sprint(cause)

@@ -24,7 +24,7 @@ SUITES = {
     "back_to_kafka": "integration/manual/run --durations=0 test_back_to_kafka.py",
     "release": "integration/release/run --durations=0 test_action.py test_release.py test_wheel.py",
     "rehearsal": "integration/release/rehearsal/run --durations=0",
-    "differential": "integration/differential/run -seed 0 -seeds 24 -minutes 60 -restarts=false",
+    "differential": "integration/differential/run -seed 0 -seeds 28 -minutes 60 -restarts=false",
     "differential_new_seeds": "integration/differential/run -all-apis",
     "differential_kafka_3": "integration/differential/run -kafka-version 3.9 -minutes 3",
     "old_cpus": "scripts/test-old-cpus.sh",
