@@ -507,6 +507,14 @@ impl Quorum {
         self.shared.with_core(|core| core.is_only_voter()).unwrap_or(false)
     }
 
+    /// True if this node is one of at most two voters, so that the others have no majority.
+    #[doc(hidden)]
+    pub fn needs_this_voter(&self) -> bool {
+        self.shared
+            .with_core(|core| core.is_voter() && core.membership().voters().0.len() < 3)
+            .unwrap_or(false)
+    }
+
     /// Returns the level of `kraft.version`.
     pub fn kraft_version(&self) -> i16 {
         self.shared.with_core(|core| core.membership().level()).unwrap_or(0)

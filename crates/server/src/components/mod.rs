@@ -166,8 +166,7 @@ async fn open_in_order(
         schema_checks: Arc::new(Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from))),
         schemas: Schemas::default(),
         is_seeding: false.into(),
-        is_hung: Default::default(),
-        is_withdrawn: Default::default(),
+        withdrawal: Default::default(),
         caught_up: SetOnce::new(),
         stopping,
     });

@@ -17,6 +17,7 @@ use super::tls::ListenerTls;
 use crate::api::{Connection, Listener};
 use crate::node::BrokerHandles;
 use crate::node::cluster::broker_checks;
+use crate::node::disk_watch::Withdrawal;
 use crate::node::failure_log::FailureKind;
 use klamm_activity::explain::connection::{too_fast, too_many};
 use klamm_activity::refusals::Refused;
@@ -66,7 +67,7 @@ async fn accept_all(
     if listener.kind == ListenerKind::Broker {
         broker.caught_up.wait().await;
     }
-    let mut is_withdrawn = broker.is_withdrawn.subscribe();
+    let mut withdrawal = broker.withdrawal.subscribe();
     loop {
         let options = NetOptions { stopping: options.stopping.child_token(), ..options.clone() };
         let serving = async {
@@ -75,7 +76,7 @@ async fn accept_all(
                 accept(stream, peer, counts.opened(), &listener, &broker, &options).await;
             }
         };
-        run_until(serving, &mut is_withdrawn, true).await;
+        run_until(serving, &mut withdrawal, |state| *state == Withdrawal::Confirmed).await;
         // A closed connection is the one signal on which every client asks another node for the metadata.
         options.stopping.cancel();
         let refusing = async {
@@ -83,14 +84,18 @@ async fn accept_all(
                 drop(sockets.accept().await);
             }
         };
-        run_until(refusing, &mut is_withdrawn, false).await;
+        run_until(refusing, &mut withdrawal, |state| *state != Withdrawal::Confirmed).await;
     }
 }
 
-async fn run_until(work: impl Future<Output = ()>, flag: &mut watch::Receiver<bool>, wanted: bool) {
+async fn run_until(
+    work: impl Future<Output = ()>,
+    withdrawal: &mut watch::Receiver<Withdrawal>,
+    is_reached: fn(&Withdrawal) -> bool,
+) {
     tokio::select! {
         () = work => {}
-        _ = flag.wait_for(|flag| *flag == wanted) => {}
+        _ = withdrawal.wait_for(is_reached) => {}
     }
 }
 

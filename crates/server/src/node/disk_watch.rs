@@ -1,7 +1,8 @@
-//! Withdraws a broker from its cluster while its disk hangs.
+//! Withdraws a broker from its cluster while its disk hangs or its store has failed.
 //!
 //! Such a broker cannot store the metadata log, so it never learns that others lead its partitions and coordinate its
-//! groups. Its clients would stay with it for as long as it answers them.
+//! groups. Its clients would stay with it for as long as it answers them. A disk that is only below its reserve still
+//! takes metadata, and its broker stays to serve the deletions that free space.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -10,8 +11,10 @@ use kafka_protocol::messages::MetadataRequest;
 
 use super::BrokerHandles;
 use klamm_base::clock::MonotonicClock as _;
+use klamm_base::types::NodeId;
 use klamm_metadata::Image;
-use klamm_storage::{Durability, Ops};
+use klamm_replication::registration::BrokerLifecycle;
+use klamm_storage::{Durability, Health, Ops};
 
 /// Time that a write may take, in units of `controller.quorum.fetch.timeout.ms`. It is twice that of an active controller,
 /// whose successor is elected by then.
@@ -19,58 +22,116 @@ const WRITE_TIMEOUTS: i64 = 10;
 /// Timeout of a request to another broker, and the pause between two rounds of them.
 const ASK_MS: i64 = 500;
 
-/// Maintains [`BrokerHandles::is_hung`] and [`BrokerHandles::is_withdrawn`]. Runs for ever; dropping the future stops it.
-pub async fn run(broker: Arc<BrokerHandles>) {
-    let (store, clock) = (broker.logs.store(), &broker.clock);
+/// Progress of the withdrawal of a broker that cannot apply metadata.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Withdrawal {
+    /// The disk works, or no other broker can take over.
+    #[default]
+    None,
+    /// The broker asks to be fenced.
+    Requested,
+    /// Another broker has confirmed the fencing. The listeners close all connections.
+    Confirmed,
+}
+
+/// Maintains [`BrokerHandles::withdrawal`]. Runs for ever; dropping the future stops it.
+pub async fn run(broker: Arc<BrokerHandles>, lifecycle: Arc<BrokerLifecycle>) {
     let is_cluster = |image: &Image| image.brokers.len() > 1 || image.controllers.len() > 1;
-    broker.metadata.wait_until(clock, i64::MAX, is_cluster).await;
-    store.write_only_on_own_thread();
-    let waited_ms =
-        WRITE_TIMEOUTS * i64::from(broker.metadata.broker_config().controller_quorum_fetch_timeout_ms);
+    broker.metadata.wait_until(&broker.clock, i64::MAX, is_cluster).await;
+    broker.logs.store().write_only_on_own_thread();
+
     loop {
-        store.until_hung(clock, waited_ms).await;
-        if is_replaceable(&broker) {
-            broker.is_hung.send_replace(true);
-            klamm_base::error!(
-                waited_ms,
-                "the disk is not responding, leaving all partitions and clients to other nodes"
-            );
-            // An empty write waits for all earlier ones. If they fail, the store's health keeps the broker fenced.
-            tokio::select! {
-                _ = store.commit(Ops::new(), Durability::Process) => {}
-                never = withdraw_once_fenced(&broker) => match never {},
-            }
-            broker.is_withdrawn.send_replace(false);
-            broker.is_hung.send_replace(false);
-            klamm_base::info!("the disk is responding again, accepting connections");
+        let cause = until_unwritable(&broker).await;
+        tokio::select! {
+            () = until_writable(&broker) => {}
+            never = withdraw(&broker, &lifecycle, cause) => match never {},
+        }
+
+        if set_withdrawal(&broker, &lifecycle, Withdrawal::None) != Withdrawal::None {
+            klamm_base::info!("the disk works again, accepting connections");
         }
     }
 }
 
-/// This node's own metadata is stale. If the other disks hang too, nobody takes over, and it keeps serving reads.
-async fn withdraw_once_fenced(broker: &BrokerHandles) -> Infallible {
+/// Waits until the disk hangs or the store fails, and returns the cause.
+async fn until_unwritable(broker: &BrokerHandles) -> &'static str {
+    let store = broker.logs.store();
+    let fetch_timeout_ms = broker.metadata.broker_config().controller_quorum_fetch_timeout_ms;
+    let mut health = store.health();
+
+    tokio::select! {
+        () = store.until_hung(&broker.clock, WRITE_TIMEOUTS * i64::from(fetch_timeout_ms)) => {
+            "the disk is not responding"
+        }
+        _ = health.wait_for(Health::has_failed) => "the store has failed",
+    }
+}
+
+/// Waits until a write succeeds. A hang may end in a failure, which then continues the same outage.
+async fn until_writable(broker: &BrokerHandles) {
+    let store = broker.logs.store();
+    let mut health = store.health();
+
     loop {
-        let image = broker.metadata.image();
-        let others = image.brokers.keys().filter(|id| **id != broker.node_id);
-        let peers: Vec<_> = others.filter_map(|id| broker.offset_peers.to(&image, *id)).collect();
-        for peer in peers {
-            let request = MetadataRequest::default().with_topics(Some(Vec::new()));
-            if let Ok(answered) = peer.call(request, 4..=12, ASK_MS).await
-                && answered.response.brokers.iter().all(|one| one.node_id.0 != broker.node_id)
-            {
-                broker.is_withdrawn.send_replace(true);
-                return std::future::pending().await;
-            }
+        // The sender lives as long as the store.
+        let _ = health.wait_for(|health| !health.has_failed()).await;
+        // An empty write waits for all earlier ones.
+        if store.commit(Ops::new(), Durability::Process).await.is_ok() {
+            return;
         }
         broker.clock.sleep_for(ASK_MS).await;
     }
 }
 
+async fn withdraw(broker: &BrokerHandles, lifecycle: &BrokerLifecycle, cause: &str) -> Infallible {
+    while !is_replaceable(broker).await {
+        broker.clock.sleep_for(ASK_MS).await;
+    }
+    set_withdrawal(broker, lifecycle, Withdrawal::Requested);
+    klamm_base::error!("{cause}, leaving all partitions and clients to other nodes");
+
+    // If the other disks are unwritable too, nobody learns of the fencing, and this broker keeps its clients.
+    while !has_active_peer(broker, |active| !active.contains(&broker.node_id)).await {
+        broker.clock.sleep_for(ASK_MS).await;
+    }
+    set_withdrawal(broker, lifecycle, Withdrawal::Confirmed);
+
+    std::future::pending().await
+}
+
+/// Tells the heartbeats and the listeners. Returns the previous state.
+fn set_withdrawal(broker: &BrokerHandles, lifecycle: &BrokerLifecycle, withdrawal: Withdrawal) -> Withdrawal {
+    lifecycle.set_can_write(withdrawal == Withdrawal::None);
+    broker.withdrawal.send_replace(withdrawal)
+}
+
 /// Without another broker, or a quorum that can elect it, this one is still the best place to read from.
-fn is_replaceable(broker: &BrokerHandles) -> bool {
+async fn is_replaceable(broker: &BrokerHandles) -> bool {
     let metadata = &broker.metadata;
-    let quorum_needs_it = metadata.broker_config().roles().controller
-        && metadata.quorum().status().is_some_and(|status| status.voters < 3);
-    !quorum_needs_it
-        && metadata.image().brokers.values().any(|other| other.id != broker.node_id && other.is_active())
+    if metadata.quorum().needs_this_voter() {
+        return false;
+    }
+
+    let has_other =
+        metadata.image().brokers.values().any(|other| other.id != broker.node_id && other.is_active());
+    // This node's metadata does not show a broker that has returned during the outage.
+    has_other || has_active_peer(broker, |_| true).await
+}
+
+/// Asks the other brokers which ones are unfenced. True if one names itself, in a list that `accepts` takes.
+async fn has_active_peer(broker: &BrokerHandles, accepts: impl Fn(&[NodeId]) -> bool) -> bool {
+    let image = broker.metadata.image();
+    let others: Vec<NodeId> = image.brokers.keys().copied().filter(|id| *id != broker.node_id).collect();
+
+    for id in others {
+        let Some(peer) = broker.offset_peers.to(&image, id) else { continue };
+        let request = MetadataRequest::default().with_topics(Some(Vec::new()));
+        let Ok(answered) = peer.call(request, 4..=12, ASK_MS).await else { continue };
+
+        let active: Vec<NodeId> = answered.response.brokers.iter().map(|listed| listed.node_id.0).collect();
+        if active.contains(&id) && accepts(&active) {
+            return true;
+        }
+    }
+    false
 }

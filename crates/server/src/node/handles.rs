@@ -15,6 +15,7 @@ use super::cluster::peers::Peers;
 use super::cluster::streams_topics::StreamsTopics;
 use super::coordinators::producer_ids::ProducerIds;
 use super::coordinators::verification::Verifier;
+use super::disk_watch::Withdrawal;
 use super::fetch_bounds::FetchBounds;
 use super::fetch_session::FetchSessions;
 use super::schemas::Schemas;
@@ -96,10 +97,8 @@ pub struct BrokerHandles {
     pub schemas: Schemas,
     /// True until the seed of the start is applied.
     pub is_seeding: AtomicBool,
-    /// True while the disk hangs and other nodes can take over. The broker then asks to be fenced.
-    pub(crate) is_hung: watch::Sender<bool>,
-    /// True once they have taken over, until the disk responds. The listeners then close all connections.
-    pub(crate) is_withdrawn: watch::Sender<bool>,
+    /// Whether the broker leaves its partitions and clients to others, because it cannot apply metadata.
+    pub(crate) withdrawal: watch::Sender<Withdrawal>,
     /// Checkpoints of running backups.
     pub(crate) backups: Box<dyn BackupService>,
     /// Release of Apache Kafka to which `--kafka-version` limits clients.

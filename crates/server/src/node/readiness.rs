@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 
 use super::cluster::vote;
+use super::disk_watch::Withdrawal;
 use super::{BrokerHandles, problems};
 use klamm_base::types::NodeId;
 use klamm_metadata::image::{BrokerImage, Image, NO_LEADER, PartitionImage};
@@ -58,7 +59,9 @@ impl Progress {
         if let Some(conflict) = broker.identity_conflict().or_else(|| broker.metadata.quorum().conflict()) {
             return Some(conflict);
         }
-        if *broker.is_hung.borrow() {
+        let health = broker.logs.store().health().borrow().clone();
+        // The health explains a failure, but knows of a hang only later.
+        if *broker.withdrawal.borrow() != Withdrawal::None && !health.has_failed() {
             return Some("the disk is not responding".to_owned());
         }
         let lifecycle = self.lifecycle();
@@ -76,7 +79,6 @@ impl Progress {
                 .map(is_fenced),
             leaderless: broker.metadata.quorum().leaderless(),
         };
-        let health = broker.logs.store().health().borrow().clone();
         // A missing controller comes first, as it is the reason why a broker is fenced.
         if facts.is_stopping || suffices(&health) { facts.why_not_ready() } else { Some(health.to_string()) }
     }

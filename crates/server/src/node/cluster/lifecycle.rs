@@ -66,9 +66,8 @@ pub fn start(
     let stopping = handles.stopping.clone();
     tasks.spawn(async move { stopping.run_until_cancelled(running).await });
     tasks.spawn(Arc::clone(&handles.replicas).run_directories(Arc::clone(&handles.controller)));
-    let (stopping, fencing) = (handles.stopping.clone(), fence_while_store_fails(handles, &lifecycle));
-    tasks.spawn(async move { stopping.run_until_cancelled(fencing).await });
-    tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(disk_watch::run(Arc::clone(handles))));
+    let watching = disk_watch::run(Arc::clone(handles), Arc::clone(&lifecycle));
+    tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(watching));
     tasks.spawn(handles.stopping.clone().run_until_cancelled_owned(reachability::run(Arc::clone(handles))));
     handles.metadata.listen(Arc::new(DirectoryRegistration {
         node_id: handles.node_id,
@@ -150,29 +149,6 @@ impl ImageListener for DirectoryRegistration {
             && let Some(lifecycle) = self.lifecycle.upgrade()
         {
             lifecycle.register_again();
-        }
-    }
-}
-
-/// Keeps the broker fenced while its store cannot be written, so that other brokers take over its partitions at
-/// once. A broker without others stays unfenced and continues to serve reads.
-fn fence_while_store_fails(
-    handles: &BrokerHandles,
-    lifecycle: &Arc<BrokerLifecycle>,
-) -> impl Future<Output = ()> + Send + use<> {
-    let mut is_hung = handles.is_hung.subscribe();
-    let (mut health, metadata) = (handles.logs.store().health(), Arc::clone(&handles.metadata));
-    let lifecycle = Arc::clone(lifecycle);
-    async move {
-        loop {
-            let hangs = *is_hung.borrow_and_update();
-            let can_write = !health.borrow_and_update().has_failed() && !hangs;
-            lifecycle.set_can_write(can_write || !has_others(&metadata.image(), metadata.node_id()));
-            tokio::select! {
-                Ok(()) = health.changed() => {}
-                Ok(()) = is_hung.changed() => {}
-                else => return,
-            }
         }
     }
 }
