@@ -9,6 +9,7 @@ use super::partition::{Inner, Partition, put_epochs};
 use super::pending::PendingAppend;
 use super::removal::Reason;
 use super::role::Role;
+use super::tier::REMOTE_METADATA_TOPIC;
 use super::types::{AppendError, Appended};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, LeaderEpoch, Offset};
@@ -69,11 +70,18 @@ impl Partition {
                 return Err(AppendError::with(ErrorCode::NotLeaderOrFollower, "this node is not a follower"));
             }
         }
-        let purpose =
-            if self.topic_id() == CLUSTER_METADATA_TOPIC_ID { Purpose::Metadata } else { Purpose::State };
-        self.check_writable(&inner, purpose)?;
+
+        // The leader's offsets free space, so a full disk takes them.
+        self.check_writable(&inner, Purpose::Metadata)?;
         self.advance_high_watermark(&mut inner);
         self.follow_log_start(&mut inner, from.log_start);
+
+        let frees_space =
+            self.topic_id() == CLUSTER_METADATA_TOPIC_ID || **self.topic() == *REMOTE_METADATA_TOPIC;
+        if !from.batches.is_empty() && !frees_space {
+            self.check_writable(&inner, Purpose::State)?;
+        }
+
         let (first_offset, mut bytes, mut ops) = (inner.log_end, 0, extra);
         let mut refused = batches.1;
         for batch in batches.0 {

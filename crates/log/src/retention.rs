@@ -5,6 +5,9 @@
 //! oldest first, and the active one only by time. Records below the log start are deleted at once, even
 //! within a segment. The log size includes segments that are deleted in part.
 //!
+//! Unlike Kafka, retention does not wait until a whole segment is committed, but deletes it up to the high watermark.
+//! On full disks, the rest cannot be replicated before that space is free.
+//!
 //! A deletion only moves the log start, below which nothing is read. [`trim`](super::trim) removes the records.
 
 use std::sync::Arc;
@@ -76,12 +79,12 @@ impl Partition {
         }
         let by_size = by_size(&inner, config.retention_bytes);
         let by_time = by_time(&inner, config.retention_ms, now_ms, by_size);
-        let before = by_size.max(by_time);
+        let before = by_size.max(by_time).min(inner.high_watermark);
         if before <= inner.log_start && before <= inner.active.base_offset {
             return;
         }
         if before > inner.active.base_offset {
-            // The active segment is deleted too, and a new one starts.
+            // The active segment has expired too, and a new one starts.
             self.close_active_segment(&mut inner, now_ms);
         }
         drop(self.move_log_start(&mut inner, before, Reason::Retention));
@@ -135,14 +138,14 @@ impl Partition {
     }
 }
 
-/// Returns the log start after deleting the oldest segments beyond `retention.bytes`. The active segment
+/// Returns the end of the oldest segments beyond `retention.bytes`. The active segment
 /// stays (`deleteRetentionSizeBreachedSegments`).
 fn by_size(inner: &Inner, retention_bytes: i64) -> Offset {
     let Ok(retention_bytes) = u64::try_from(retention_bytes) else { return 0 };
     let Some(mut excess) = inner.size_bytes().checked_sub(retention_bytes) else { return 0 };
     let mut before = 0;
     for (segment, end) in inner.segments() {
-        if segment.size_bytes > excess || end > inner.high_watermark || is_empty_end(inner, segment) {
+        if segment.size_bytes > excess || is_empty_end(inner, segment) {
             break;
         }
         excess -= segment.size_bytes;
@@ -151,8 +154,8 @@ fn by_size(inner: &Inner, retention_bytes: i64) -> Offset {
     before
 }
 
-/// Returns the log start after deleting the oldest segments whose records are all older than `retention.ms`
-/// (`deleteRetentionMsBreachedSegments`). Everything below `from` is deleted anyway.
+/// Returns the end of the oldest segments whose records are all older than `retention.ms`
+/// (`deleteRetentionMsBreachedSegments`). Everything below `from` has expired anyway.
 fn by_time(inner: &Inner, retention_ms: i64, now_ms: TimestampMs, from: Offset) -> Offset {
     if retention_ms < 0 {
         return 0;
@@ -160,7 +163,7 @@ fn by_time(inner: &Inner, retention_ms: i64, now_ms: TimestampMs, from: Offset) 
     let mut before = 0;
     for (segment, end) in inner.segments().filter(|(_, end)| *end > from) {
         let age_ms = now_ms.saturating_sub(segment.largest_timestamp());
-        if age_ms <= retention_ms || end > inner.high_watermark || is_empty_end(inner, segment) {
+        if age_ms <= retention_ms || is_empty_end(inner, segment) {
             break;
         }
         before = end;

@@ -212,6 +212,8 @@ impl Partition {
         self.lead_with_gaps(&mut inner);
         self.begin_epoch(&mut inner, epoch);
         self.advance_high_watermark(&mut inner);
+        // A replica that a deletion waits for may be offline now.
+        self.complete_deletions(&mut inner);
         inner.wake();
         true
     }
@@ -401,11 +403,8 @@ impl Partition {
             return Ok(None);
         }
         let wants_isr = leadership.fetched(&noted, high_watermark, &self.terms(&brokers))?;
-        let low_watermark = leadership.low_watermark(log_start, &brokers);
         self.advance_high_watermark(&mut inner);
-        if !inner.deletions.is_empty() {
-            inner.deletions.complete_up_to(low_watermark, Ok(()));
-        }
+        self.complete_deletions(&mut inner);
         drop(inner);
         if wants_isr {
             self.shared.isr_candidates.partitions.lock().push(Arc::clone(self));
@@ -494,6 +493,14 @@ impl Partition {
     /// `NOT_LEADER_OR_FOLLOWER` when this node is not the leader.
     pub fn low_watermark(&self) -> Result<Offset, ErrorCode> {
         self.low_watermark_of(&self.inner.lock())
+    }
+
+    fn complete_deletions(&self, inner: &mut Inner) {
+        if !inner.deletions.is_empty()
+            && let Ok(low_watermark) = self.low_watermark_of(inner)
+        {
+            inner.deletions.complete_up_to(low_watermark, Ok(()));
+        }
     }
 
     fn low_watermark_of(&self, inner: &Inner) -> Result<Offset, ErrorCode> {

@@ -25,7 +25,7 @@ pub enum Origin {
 pub struct Source {
     pub origin: Origin,
     pub acks: crate::Acks,
-    /// True for a client inside this process that acts as the node, such as that of tiered storage.
+    /// True for a client inside this process that acts as the node, and for the tiered storage of another broker.
     pub is_own_node: bool,
 }
 

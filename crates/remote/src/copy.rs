@@ -150,7 +150,7 @@ impl SegmentCopy<'_> {
         if let Some((segment, _)) = attempt.pending.as_ref().filter(|pending| is_same(pending)) {
             return Ok(segment.clone());
         }
-        let is_whole = start == local.start && !attempt.must_measure;
+        let is_whole = start == local.start && state.segments.contains(&local) && !attempt.must_measure;
         let (bytes, max_timestamp) = if is_whole { (local.bytes, -1) } else { self.measure().await? };
         let segment = Segment {
             topic: Arc::clone(log.topic()),

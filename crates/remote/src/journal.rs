@@ -40,7 +40,8 @@ use klamm_protocol::messages::{Body as _, Request};
 
 pub const TOPIC: &str = klamm_log::REMOTE_METADATA_TOPIC;
 pub const DEFAULT_PARTITIONS: i32 = 50;
-const CLIENT_ID: &str = "klamm-tiered-storage";
+/// Client id of the requests to the topic, whose writes may use the reserve of a full disk.
+pub const CLIENT_ID: &str = "klamm-tiered-storage";
 const FETCH_WAIT_MS: i32 = 2_000;
 const FETCH_BYTES: i32 = 1 << 20;
 /// Time for which a broker waits for replicas or for the controller.

@@ -45,6 +45,6 @@ mod upkeep;
 pub mod view;
 
 pub use error::RemoteError;
-pub use journal::{DEFAULT_PARTITIONS, TOPIC, TopicSettings};
+pub use journal::{CLIENT_ID, DEFAULT_PARTITIONS, TOPIC, TopicSettings};
 pub use probe::Flaw;
 pub use storage::{Host, RemoteStorage};

@@ -5,6 +5,9 @@
 //! - A replica deletes local records only up to the end of a chain of copied segments that begins at the log start.
 //! - A copied segment is deleted only after the log start has passed it.
 //! - An incomplete segment is deleted only when others have its records, as it may yet be completed and relied on.
+//!
+//! A [stalled](Situation::is_stalled) leader does not wait for a segment to become stable. On full disks, replication
+//! continues only after its space is free.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -73,6 +76,8 @@ pub struct Situation<'a> {
     pub view: &'a View,
     pub policy: Policy,
     pub is_leader: bool,
+    /// True for a leader below `min.insync.replicas`, which commits no record and ends no transaction.
+    pub is_stalled: bool,
     pub node: NodeId,
     pub now_ms: TimestampMs,
     /// Incomplete segment that this process will try to copy again.
@@ -92,7 +97,7 @@ pub struct Plan {
     pub roll: Option<Offset>,
     /// Consecutive remote segments whose local records can be deleted.
     pub release: Vec<Arc<Segment>>,
-    /// Local segment to copy, and the offset in it from which on.
+    /// Local segment to copy, cut off after its stable records, and the offset in it from which on.
     pub copy: Option<(LocalSegment, Offset)>,
     /// Remote segments to delete, once the log start is on disk.
     pub delete: Vec<Arc<Segment>>,
@@ -102,7 +107,7 @@ pub struct Plan {
 
 /// Plans the next steps.
 pub fn plan(situation: &Situation<'_>) -> Plan {
-    let Situation { log, view, policy, is_leader, now_ms, .. } = *situation;
+    let Situation { log, view, policy, is_leader, is_stalled, now_ms, .. } = *situation;
     let (log_start, high_watermark) = (log.offsets.log_start, log.offsets.high_watermark);
     let chain: Vec<&Arc<Segment>> = view.chain(log_start, &log.epochs, high_watermark).collect();
     let copied_end = chain.last().map(|segment| segment.end);
@@ -134,21 +139,42 @@ pub fn plan(situation: &Situation<'_>) -> Plan {
         }
     });
     let unwanted = exceeding_end(local.clone(), local, policy.local, now_ms).filter(|_| policy.copies);
-    let active = active.first().filter(|active| active.bytes > 0 && active.end <= high_watermark);
+    let active =
+        active.first().filter(|active| active.bytes > 0 && (active.end <= high_watermark || is_stalled));
     let is_old = is_leader && policy.copies && now_ms.saturating_sub(log.rolled_ms) > policy.roll_ms;
     plan.roll =
         active.map(|active| active.start).filter(|start| is_old || expired.max(unwanted) > Some(*start));
     let closed_end = log.segments.last().map_or(log_start, |active| active.start).max(covered);
     plan.expire_before =
-        expired.map(|end| end.min(closed_end)).filter(|end| *end > log_start && *end <= high_watermark);
+        expired.map(|end| end.min(closed_end).min(high_watermark)).filter(|end| *end > log_start);
     // An open transaction keeps its records local, as a truncation may need them to find its start.
     let releasable = log.local_start + 1..=unwanted.unwrap_or(0).min(log.offsets.last_stable);
     plan.release.extend(chain.into_iter().filter(|segment| releasable.contains(&segment.end)).cloned());
     if is_leader && policy.copies && !log.epochs.is_empty() {
-        let next = plan.uncopied.first().filter(|next| next.end <= log.offsets.last_stable);
-        plan.copy = next.filter(|next| is_due(next, situation)).map(|next| (*next, next.start.max(covered)));
+        plan.copy = plan.uncopied.first().and_then(|next| copy_of(next, situation, covered, unwanted));
     }
     plan
+}
+
+/// Returns what to copy of the first uncopied segment. Local retention has expired the records below `unwanted`.
+fn copy_of(
+    segment: &LocalSegment,
+    situation: &Situation<'_>,
+    covered: Offset,
+    unwanted: Option<Offset>,
+) -> Option<(LocalSegment, Offset)> {
+    if !is_due(segment, situation) {
+        return None;
+    }
+
+    let start = segment.start.max(covered);
+    let last_stable = situation.log.offsets.last_stable;
+    if segment.end <= last_stable {
+        return Some((*segment, start));
+    }
+
+    let frees_space = situation.is_stalled && unwanted >= Some(segment.end) && last_stable > start;
+    frees_space.then_some((LocalSegment { end: last_stable, ..*segment }, start))
 }
 
 fn is_garbage(segment: &Segment, situation: &Situation<'_>, covered: Offset) -> bool {
@@ -184,9 +210,10 @@ pub fn sized<'a>(segments: impl Iterator<Item = &'a Segment>) -> Vec<LocalSegmen
     segments.map(sized).collect()
 }
 
-/// Returns the end of the segments that exceed the total retention. Uncopied ones stay, unless copying is disabled.
+/// Returns the end of the segments that exceed the total retention. Uncopied ones stay, unless copying is disabled or
+/// may have to wait for replication.
 fn expired_end(situation: &Situation<'_>, chain: &[&Arc<Segment>]) -> Option<Offset> {
-    let Situation { log, policy, now_ms, .. } = *situation;
+    let Situation { log, policy, is_stalled, now_ms, .. } = *situation;
     let mut all = sized(chain.iter().map(|segment| &***segment));
     let covered = chain.last().map_or(Offset::MIN, |last| last.end);
     let only_local = log.segments.iter().filter(|segment| segment.end > covered);
@@ -194,7 +221,7 @@ fn expired_end(situation: &Situation<'_>, chain: &[&Arc<Segment>]) -> Option<Off
         bytes: if segment.start < covered { 0 } else { segment.bytes },
         ..*segment
     }));
-    let expirable = if policy.copies { chain.len() } else { all.len() };
+    let expirable = if policy.copies && !is_stalled { chain.len() } else { all.len() };
     exceeding_end(all.iter().copied().take(expirable), all.iter().copied(), policy.total, now_ms)
 }
 

@@ -60,6 +60,7 @@ impl Round<'_> {
                 view: &view,
                 policy: self.policy(),
                 is_leader,
+                is_stalled: is_leader && log.may_append_in_sync().is_err(),
                 node: tier.node,
                 now_ms: self.now_ms + (tier.clock().monotonic_ms() - began_ms),
                 pending: attempt.pending.as_ref().map(|(segment, _)| segment.id),

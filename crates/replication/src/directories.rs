@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
-use super::fetcher::{Environment, holds_state};
+use super::fetcher::{Environment, purpose_of};
 use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicIdPartition};
@@ -27,6 +27,7 @@ use klamm_metadata::OwnEpoch;
 use klamm_metadata::image::{Image, LOST, NO_LEADER, PartitionImage};
 use klamm_metadata::recover::ShortList;
 use klamm_protocol::messages::*;
+use klamm_storage::Purpose;
 
 /// First `metadata.version` with directories of replicas (3.7-IV2).
 pub const DIRECTORIES: i16 = 17;
@@ -116,8 +117,8 @@ struct State {
     /// Directories that the controller has accepted and that the image does not contain yet, with the partition
     /// epoch of the image at that time.
     accepted: HashMap<TopicIdPartition, (Uuid, i32)>,
-    /// Whether the store took records and state when the topics were checked.
-    health: Option<(bool, bool)>,
+    /// Least urgent purpose for which the store could lead when the topics were checked.
+    least_purpose: Option<Purpose>,
 }
 
 /// Replica to report.
@@ -133,8 +134,8 @@ impl State {
     }
 
     /// Checks all replicas again if the store's health has changed. A notification would be lost during a request.
-    fn observe(&mut self, health: (bool, bool)) {
-        if self.health.replace(health).is_some_and(|before| before != health) {
+    fn observe(&mut self, least_purpose: Option<Purpose>) {
+        if std::mem::replace(&mut self.least_purpose, least_purpose) != least_purpose {
             self.accepted.clear();
             self.check_all();
         }
@@ -208,7 +209,7 @@ impl Directories {
         let is_complete = watch::Sender::new(true);
         Self {
             directory,
-            state: Mutex::new(State { imported, ..State::default() }),
+            state: Mutex::new(State { imported, least_purpose: Some(Purpose::Records), ..State::default() }),
             changed: Notify::new(),
             is_complete,
         }
@@ -245,12 +246,13 @@ impl Directories {
             let is_withdrawn = |key: TopicIdPartition| {
                 environment.logs.get(key.topic_id, key.partition).is_some_and(|log| log.is_withdrawn())
             };
-            let (takes_records, takes_state) = (current.can_lead(), current.for_state().can_lead());
-            self.state.lock().observe((takes_records, takes_state));
+            let purposes = [Purpose::Records, Purpose::State, Purpose::Metadata];
+            let least = purposes.into_iter().find(|purpose| current.for_purpose(*purpose).can_lead());
+            self.state.lock().observe(least);
             let local = |topic: &str, key| LocalDisk {
                 node_id: environment.node_id,
                 directory: self.directory,
-                accepts_records: (takes_records || holds_state(topic) && takes_state) && !is_withdrawn(key),
+                accepts_records: least.is_some_and(|least| purpose_of(topic) >= least) && !is_withdrawn(key),
             };
             let reports = self.next(local, environment);
             if reports.is_empty() {
@@ -448,7 +450,7 @@ mod tests {
     fn a_replica_returns_with_its_disk_although_no_image_or_notification_follows() {
         let mut state = unchecked(image(&[], 1, &[1], [disk(1), disk(2), LOST]));
         let reports = [false, true, true].map(|accepts_records| {
-            state.observe((accepts_records, accepts_records));
+            state.observe(accepts_records.then_some(Purpose::Records));
             state.next(|_, _| LocalDisk { node_id: 3, directory: disk(3), accepts_records }, |_| true).len()
         });
         assert_eq!(reports, [0, 1, 0]);

@@ -3,10 +3,13 @@
 //! One round: collect the fetch positions → send one Fetch → queue all records for the store, under the lock that
 //! also adds and removes partitions → wait until they are stored → next round. A fetch offset tells the leader which
 //! records this broker has, so it never exceeds what is stored.
+//!
+//! On a full disk the rounds continue without records, so that the logs follow the leader's log start and high watermark,
+//! which frees space. These fetches do not let a replica join the ISR.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI16, Ordering};
+use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -15,7 +18,7 @@ use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use super::errors::{Errors, LASTING_MS};
 use super::follower::{FetchFrom, Fetched, Follower, FollowerLog, LeaderRequest, LogChange};
-use super::leader::{self, FetchAnswer, FetchLimits, FetchedPartition, OffsetsRequest, Requester};
+use super::leader::{self, FetchAnswer, FetchAs, FetchLimits, FetchedPartition, OffsetsRequest, Requester};
 use super::replica_throttle::{ReplicationQuota, is_listed};
 use super::session::{FetchSession, SessionPartition};
 use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
@@ -26,9 +29,10 @@ use klamm_client::{Address, Peer, PeerOptions};
 use klamm_config::BrokerConfig;
 use klamm_log::{LeaderResponse, LogManager, Ops, Partition, PendingAppend, RemoteStart};
 use klamm_metadata::OwnEpoch;
-use klamm_storage::{Durability, Health, Source};
+use klamm_storage::{Durability, Health, Purpose, Source};
 
-/// Interval in which changed log start offsets are reported to the leader.
+/// Interval in which changed log start offsets are reported to the leader, and in which a full follower asks for
+/// the leader's.
 const REFRESH_MS: i64 = 500;
 
 /// Interval in which a throttled or withdrawn partition is checked again.
@@ -43,9 +47,16 @@ const URGENT_BYTES_MAX: usize = 256 << 10;
 /// Number of partitions that a warning names.
 const NAMED_PARTITIONS_MAX: usize = 10;
 
-/// True for the topics of coordinators and tiered storage, which wait neither behind other records nor for their disk space.
-pub(crate) fn holds_state(topic: &str) -> bool {
-    klamm_base::types::is_internal_topic(topic) || topic == klamm_log::REMOTE_METADATA_TOPIC
+/// Returns how much of a disk's reserve the replicas of a topic may use. The topics of coordinators and tiered storage
+/// wait neither behind other records nor for their disk space, and an upload frees space only once it is recorded.
+pub(crate) fn purpose_of(topic: &str) -> Purpose {
+    if topic == klamm_log::REMOTE_METADATA_TOPIC {
+        Purpose::Metadata
+    } else if klamm_base::types::is_internal_topic(topic) {
+        Purpose::State
+    } else {
+        Purpose::Records
+    }
 }
 
 /// State that all fetchers of a broker share.
@@ -59,6 +70,8 @@ pub struct Environment {
     pub fetched: ReplicationQuota,
     /// `None` while the published image lacks the registration of this process, which then sends nothing.
     pub own_epoch: Mutex<Option<OwnEpoch>>,
+    /// Broker epoch of this node's id in the published image; -1 unless it is unfenced.
+    pub unfenced_epoch: AtomicI64,
     /// Level of `metadata.version` in the published image.
     pub metadata_version: AtomicI16,
     pub stopping: CancellationToken,
@@ -125,8 +138,8 @@ pub(crate) struct Fetcher {
     /// Registration for which it fetches, and with which it ends.
     own_epoch: OwnEpoch,
     leader: NodeId,
-    /// True if it fetches only topics that [hold state](holds_state).
-    is_urgent: bool,
+    /// [Purpose](purpose_of) of all topics that it fetches.
+    purpose: Purpose,
     environment: Arc<Environment>,
     peer: Mutex<Arc<Peer>>,
     partitions: Mutex<Partitions>,
@@ -166,12 +179,12 @@ impl Fetcher {
         own_epoch: OwnEpoch,
         leader: NodeId,
         address: Address,
-        is_urgent: bool,
+        purpose: Purpose,
     ) -> Arc<Self> {
         let fetcher = Arc::new(Self {
             own_epoch,
             leader,
-            is_urgent,
+            purpose,
             peer: Mutex::new(connect(environment, address)),
             environment: Arc::clone(environment),
             partitions: Mutex::default(),
@@ -249,17 +262,12 @@ impl Fetcher {
     async fn round(self: &Arc<Self>, state: &mut FetcherState) {
         let environment = &self.environment;
         let mut health = environment.logs.store().health();
-        let can_store = |health: &Health| {
-            health.accepts_records() || self.is_urgent && health.for_state().accepts_records()
-        };
-        if !can_store(&health.borrow()) {
-            // A fetch at the log end offset keeps a replica in the ISR, which one that cannot store records must
-            // leave.
+        if !health.borrow().accepts_metadata() {
             state.session.failed();
             klamm_base::info!(leader = self.leader, "fetching paused until the store can write");
             self.record_for_all("the store cannot write");
             // The sender lives as long as the logs.
-            let _ = health.wait_for(can_store).await;
+            let _ = health.wait_for(Health::accepts_metadata).await;
             return;
         }
         let now_ms = environment.clock.monotonic_ms();
@@ -290,10 +298,43 @@ impl Fetcher {
             }
             return;
         }
-        let fetch = state.session.fetch();
+
+        let has_space = |health: &Health| health.for_purpose(self.purpose).accepts_records();
+        let is_full = !has_space(&health.borrow());
+        if is_full && !state.is_full {
+            klamm_base::info!(leader = self.leader, "fetching no records until the disk has space");
+        }
+        state.is_full = is_full;
+
+        self.fetch(state).await;
+        if is_full {
+            tokio::select! {
+                _ = health.wait_for(has_space) => {}
+                () = environment.clock.sleep_for(REFRESH_MS) => {}
+            }
+        }
+    }
+
+    /// Sends the fetch of the session, and processes its response.
+    async fn fetch(self: &Arc<Self>, state: &mut FetcherState) {
+        let environment = &self.environment;
         let peer = Arc::clone(&self.peer.lock());
-        match leader::fetch(&peer, environment.requester(self.own_epoch), &fetch, environment.limits()).await
-        {
+        let requester = environment.requester(self.own_epoch);
+        let limits = environment.limits();
+
+        let answer = if state.is_full {
+            // A session would not repeat the offsets of a response that the full disk has refused.
+            state.session.failed();
+            let is_unfenced = environment.unfenced_epoch.load(Ordering::Relaxed) == self.own_epoch.get();
+            let identity = FetchAs::without_records(requester.metadata_version, is_unfenced);
+            let fetch = state.session.fetch();
+            leader::fetch_without_records(identity, &peer, requester, &fetch, limits.timeout_ms).await
+        } else {
+            let fetch = state.session.fetch();
+            leader::fetch(&peer, requester, &fetch, limits).await
+        };
+
+        match answer {
             Ok(answer) => match state.session.answered(answer.error_code, answer.session_id) {
                 Ok(()) => self.process(state, answer).await,
                 Err(ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch) => {}
@@ -412,7 +453,7 @@ impl Fetcher {
         let mut rest = answer.partitions.into_iter();
         while !rest.as_slice().is_empty() {
             let (count, bytes) = next_turn(rest.as_slice());
-            let waits = bytes > if self.is_urgent { URGENT_BYTES_MAX } else { 0 };
+            let waits = bytes > if self.purpose == Purpose::Records { 0 } else { URGENT_BYTES_MAX };
             let _admitted = if waits { Some(store.admit_records(Source::Broker, bytes).await) } else { None };
             let group = (bytes > 0).then(|| store.group_commit());
             self.apply(state, rest.by_ref().take(count), &mut appends, &mut truncations);
@@ -468,7 +509,7 @@ impl Fetcher {
                     if self.environment.is_throttled(&followed.log) {
                         self.environment.fetched.record(answer.records.len() as u64, now_ms.get());
                     }
-                    appends.extend(followed.append(answer, asked, now_ms, backoff_ms));
+                    appends.extend(followed.append(answer, asked, state.is_full, now_ms, backoff_ms));
                 }
                 change @ (LogChange::Truncate(_) | LogChange::ResetTo(_)) => {
                     truncations.push((key, asked.current_leader_epoch, change));
@@ -670,6 +711,8 @@ struct FetcherState {
     delayed: BTreeSet<(MonotonicMs, TopicIdPartition)>,
     /// Next time at which all partitions are checked.
     refresh_ms: MonotonicMs,
+    /// True while the fetches take no records, as the disk has no space for them.
+    is_full: bool,
 }
 
 struct Prepared {
@@ -690,6 +733,7 @@ impl FollowedPartition {
         &mut self,
         answer: FetchedPartition,
         asked: FetchFrom,
+        is_full: bool,
         now_ms: MonotonicMs,
         backoff_ms: i64,
     ) -> Option<Appending> {
@@ -710,6 +754,8 @@ impl FollowedPartition {
                     // The records have an epoch that the metadata here does not contain yet.
                     self.follower.back_off(now_ms.get(), backoff_ms);
                     self.errors.record(now_ms, "the records have an unknown leader epoch");
+                } else if is_full {
+                    self.errors.record(now_ms, "the disk is full");
                 } else if pending.is_none() {
                     self.errors.clear();
                 }
@@ -781,6 +827,7 @@ mod tests {
             logs,
             config: Arc::default(),
             own_epoch: Mutex::default(),
+            unfenced_epoch: (-1).into(),
             metadata_version: 0.into(),
             stopping: CancellationToken::new(),
             tasks: TaskTracker::new(),
@@ -791,7 +838,7 @@ mod tests {
             OwnEpoch::granted(1),
             2,
             Address { host: "localhost".into(), port: 0 },
-            false,
+            Purpose::Records,
         );
         fetcher.add(key, Arc::clone(&log), 0);
         {

@@ -272,6 +272,17 @@ impl Follower {
     }
 }
 
+/// Returns the broker epoch for the fetches of a follower that takes no records, given that of its unfenced registration.
+///
+/// A leader answers an epoch that is not older than the registered one, and notes the follower's log start. But only the
+/// registered epoch lets a follower join the ISR, or hold back the high watermark from outside it (KIP-903).
+///
+/// No process can have this epoch: an epoch is the offset of a registration in the metadata log, and this registration was
+/// still in force at a later offset, where it was unfenced. So the fetches are refused as stale once the broker is replaced.
+pub fn ineligible_epoch(unfenced_epoch: i64) -> i64 {
+    unfenced_epoch + 1
+}
+
 /// Resets a log if the leader has deleted all of its records before `end`, and their epochs. They may have diverged, and
 /// would leave producer state and open transactions that no other replica has. Apache Kafka keeps that state.
 fn reset_if_unverifiable(log: &impl FollowerLog, end: Offset, leader_start: Offset) -> Option<LogChange> {

@@ -11,7 +11,8 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::follower::Fetched;
+use super::directories::DIRECTORIES;
+use super::follower::{Fetched, ineligible_epoch};
 use super::session::SessionFetch;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicIdPartition};
@@ -43,6 +44,25 @@ pub(crate) struct Requester {
     pub broker_epoch: OwnEpoch,
     /// Finalised level of `metadata.version`.
     pub metadata_version: i16,
+}
+
+/// Identity under which a fetch is sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FetchAs {
+    /// A follower, which can join the ISR.
+    Replica,
+    /// A follower that cannot join the ISR: see [`ineligible_epoch`].
+    IneligibleReplica,
+    /// A consumer, of which the leader notes nothing.
+    Consumer,
+}
+
+impl FetchAs {
+    /// Identity of a follower that takes no records. Without directories in the metadata, it leaves the ISR only by not
+    /// fetching as a replica.
+    pub(crate) fn without_records(metadata_version: i16, is_unfenced: bool) -> Self {
+        if is_unfenced && metadata_version >= DIRECTORIES { Self::IneligibleReplica } else { Self::Consumer }
+    }
 }
 
 /// Response for one partition.
@@ -98,8 +118,40 @@ pub async fn fetch(
     fetch: &SessionFetch,
     limits: FetchLimits,
 ) -> Result<FetchAnswer, ClientError> {
+    fetch_as(FetchAs::Replica, peer, requester, fetch, limits).await
+}
+
+/// Sends a fetch that only asks for the leader's offsets, and for a comparison of the logs.
+///
+/// # Errors
+/// Returns an error if there is no response.
+pub(crate) async fn fetch_without_records(
+    identity: FetchAs,
+    peer: &Peer,
+    requester: Requester,
+    fetch: &SessionFetch,
+    timeout_ms: i64,
+) -> Result<FetchAnswer, ClientError> {
+    let limits = FetchLimits { wait_max_ms: 0, min_bytes: 0, response_max_bytes: 1, timeout_ms };
+    let mut answer = fetch_as(identity, peer, requester, fetch, limits).await?;
+
+    // A leader sends one batch whatever the limit is.
+    for partition in &mut answer.partitions {
+        partition.records = Bytes::new();
+        partition.compacted = Compacted::default();
+    }
+    Ok(answer)
+}
+
+async fn fetch_as(
+    identity: FetchAs,
+    peer: &Peer,
+    requester: Requester,
+    fetch: &SessionFetch,
+    limits: FetchLimits,
+) -> Result<FetchAnswer, ClientError> {
     let version = fetch_version(requester.metadata_version);
-    let request = fetch_request(version, requester, fetch, limits);
+    let request = fetch_request(version, identity, requester, fetch, limits);
     let answer = peer.call(request, version..=version, limits.timeout_ms).await?.response;
     let topics = answer.responses.into_iter();
     let partitions = topics.flat_map(|topic| {
@@ -133,6 +185,7 @@ pub async fn fetch(
 
 fn fetch_request(
     version: i16,
+    identity: FetchAs,
     requester: Requester,
     fetch: &SessionFetch,
     limits: FetchLimits,
@@ -143,14 +196,18 @@ fn fetch_request(
         .with_max_bytes(limits.response_max_bytes)
         .with_session_id(fetch.session_id)
         .with_session_epoch(fetch.session_epoch);
-    let mut request = if version >= 15 {
-        let state = ReplicaState::default()
-            .with_replica_id(requester.node_id.into())
-            .with_replica_epoch(requester.broker_epoch.get());
-        request.with_replica_state(state)
-    } else {
-        request.with_replica_id(requester.node_id.into())
+
+    let own_epoch = requester.broker_epoch.get();
+    let state = ReplicaState::default().with_replica_id(requester.node_id.into());
+    let mut request = match identity {
+        FetchAs::Replica if version < 15 => request.with_replica_id(requester.node_id.into()),
+        FetchAs::Replica => request.with_replica_state(state.with_replica_epoch(own_epoch)),
+        FetchAs::IneligibleReplica => {
+            request.with_replica_state(state.with_replica_epoch(ineligible_epoch(own_epoch)))
+        }
+        FetchAs::Consumer => request,
     };
+
     for (key, partition) in &fetch.send {
         let fetched = FetchPartition::default()
             .with_partition(key.partition)
@@ -266,6 +323,29 @@ mod tests {
     }
 
     #[test]
+    fn a_follower_without_space_never_fetches_with_its_broker_epoch() {
+        let limits = FetchLimits { wait_max_ms: 0, min_bytes: 0, response_max_bytes: 1, timeout_ms: 1 };
+        for level in 7..=30 {
+            for is_unfenced in [false, true] {
+                let version = fetch_version(level);
+                let identity = FetchAs::without_records(level, is_unfenced);
+                let requester =
+                    Requester { node_id: 2, broker_epoch: OwnEpoch::granted(77), metadata_version: level };
+                let request = fetch_request(version, identity, requester, &SessionFetch::default(), limits);
+
+                let mut written = bytes::BytesMut::new();
+                request.encode(&mut written, version).expect("it can be written");
+                let read = FetchRequest::decode(&mut written.freeze(), version).expect("it can be read");
+
+                let state = read.replica_state;
+                let expected = if is_unfenced && level >= DIRECTORIES { (2, 78) } else { (-1, -1) };
+                assert_eq!((state.replica_id.0, state.replica_epoch), expected, "{level}");
+                assert_eq!(read.replica_id.0, -1, "{level}");
+            }
+        }
+    }
+
+    #[test]
     fn a_fetch_is_encoded_in_every_version() {
         use super::super::session::SessionPartition;
         let partition = SessionPartition {
@@ -287,7 +367,7 @@ mod tests {
             let version = fetch_version(level);
             let requester =
                 Requester { node_id: 2, broker_epoch: OwnEpoch::granted(77), metadata_version: level };
-            let request = fetch_request(version, requester, &fetch, limits);
+            let request = fetch_request(version, FetchAs::Replica, requester, &fetch, limits);
             let mut written = bytes::BytesMut::new();
             request.encode(&mut written, version).expect("it can be written");
             let read = FetchRequest::decode(&mut written.freeze(), version).expect("it can be read");

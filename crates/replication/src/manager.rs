@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI16, Ordering};
+use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
 
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
@@ -11,7 +11,7 @@ use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
 use super::directories::Directories;
-use super::fetcher::{Environment, Fetcher};
+use super::fetcher::{Environment, Fetcher, purpose_of};
 use super::isr;
 use super::recovery_task::RecoveryTask;
 use super::repair::Repairs;
@@ -24,12 +24,15 @@ use klamm_config::BrokerConfig;
 use klamm_log::{BrokerStatus, Brokers, LogManager, Partition};
 use klamm_metadata::image::{Image, PartitionImage, TopicImage};
 use klamm_metadata::{OwnEpoch, ReplicaListener};
+use klamm_storage::Purpose;
 
 /// Leader, and index of the connection to it.
 type FetcherKey = (NodeId, i32);
 
 /// Index of the connection for the topics of coordinators.
-const URGENT: i32 = -1;
+const COORDINATORS: i32 = -1;
+/// Index of the connection for the topic of tiered storage.
+const TIERED_STORAGE: i32 = -2;
 
 /// Parameters of [`ReplicaManager`].
 pub struct ReplicaOptions {
@@ -125,6 +128,7 @@ impl ReplicaManager {
             logs,
             config,
             own_epoch: Mutex::default(),
+            unfenced_epoch: AtomicI64::new(-1),
             metadata_version: AtomicI16::new(0),
             stopping: CancellationToken::new(),
             tasks: TaskTracker::new(),
@@ -222,6 +226,9 @@ impl ReplicaManager {
         self.environment.logs.set_brokers(Brokers(brokers));
         let level = image.metadata_version().unwrap_or_default();
         self.environment.metadata_version.store(level, Ordering::Relaxed);
+
+        let unfenced = image.brokers.get(&self.environment.node_id).filter(|own| !own.fenced);
+        self.environment.unfenced_epoch.store(unfenced.map_or(-1, |own| own.epoch), Ordering::Relaxed);
     }
 
     /// True if this broker is a follower of the partition.
@@ -231,8 +238,10 @@ impl ReplicaManager {
     }
 
     fn fetcher_key(count: i32, topic: &TopicImage, number: i32, leader: NodeId) -> FetcherKey {
-        if super::fetcher::holds_state(&topic.name) {
-            return (leader, URGENT);
+        match purpose_of(&topic.name) {
+            Purpose::State => return (leader, COORDINATORS),
+            Purpose::Metadata => return (leader, TIERED_STORAGE),
+            Purpose::Records => {}
         }
         let count = i64::from(count.max(1));
         let (high, low) = topic.id.as_u64_pair();
@@ -257,7 +266,13 @@ impl ReplicaManager {
             let key = Self::fetcher_key(state.fetchers_per_leader, topic, number, partition.leader);
             let fetcher = state.fetchers.entry(key).or_insert_with(|| {
                 let _entered = self.runtime.enter();
-                Fetcher::start(&self.environment, own_epoch, partition.leader, address, key.1 == URGENT)
+                Fetcher::start(
+                    &self.environment,
+                    own_epoch,
+                    partition.leader,
+                    address,
+                    purpose_of(&topic.name),
+                )
             });
             let leader_epoch = partition.leader_epoch;
             fetcher.add(TopicIdPartition { topic_id: topic.id, partition: number }, log, leader_epoch);

@@ -18,6 +18,8 @@ use klamm_remote::segment::{Event, Segment, State, epochs_between};
 use klamm_remote::view::View;
 
 const STEPS: u64 = 1_500;
+/// A leader with this many uncommitted records counts as being below `min.insync.replicas`.
+const STALLED_RECORDS: Offset = 3;
 
 /// Injected bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -312,6 +314,7 @@ impl Cluster<'_> {
             view: &replica.view,
             policy,
             is_leader,
+            is_stalled: is_leader && log.offsets.log_end - log.offsets.high_watermark >= STALLED_RECORDS,
             node: id,
             now_ms,
             pending: None,

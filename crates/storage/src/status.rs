@@ -6,6 +6,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::{Notify, watch};
 
+use super::disk_space::Purpose;
 use klamm_base::error::StorageError;
 
 /// Health of the store.
@@ -39,6 +40,17 @@ impl Health {
     #[must_use]
     pub fn for_state(&self) -> Self {
         Self { full: self.full.clone().filter(|_| self.refuses_state), ..self.clone() }
+    }
+
+    /// Health as writes for this purpose see it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_purpose(&self, purpose: Purpose) -> Self {
+        match purpose {
+            Purpose::Records => self.clone(),
+            Purpose::State => self.for_state(),
+            Purpose::Metadata => Self { full: None, ..self.clone() },
+        }
     }
 
     /// True when the store accepts metadata changes and deletions, which may use the disk's reserve.

@@ -8,6 +8,7 @@ mod cluster;
 mod cluster_corruption;
 mod cluster_days;
 mod cluster_defaults;
+mod cluster_full_disks;
 mod cluster_groups;
 mod cluster_half_failures;
 mod cluster_hung_disk;

@@ -513,10 +513,11 @@ impl Leadership {
         }
     }
 
-    /// Returns the smallest log start of all live replicas.
+    /// Returns the smallest log start of all live replicas, except offline ones.
     pub fn low_watermark(&self, log_start: Offset, brokers: &Brokers) -> Offset {
         let alive = self.followers.iter().filter(|follower| brokers.is_alive(follower.id));
-        alive.map(|follower| follower.log_start).fold(log_start, Offset::min)
+        let online = alive.filter(|follower| !self.offline.contains(&follower.id));
+        online.map(|follower| follower.log_start).fold(log_start, Offset::min)
     }
 }
 

@@ -2,9 +2,14 @@
 
 use std::time::Instant;
 
+use futures_util::FutureExt as _;
+
+use super::replica::{follower_fetch, lead, led};
 use super::*;
+use crate::{FollowerAssignment, LeaderAssignment, LeaderResponse, Offsets};
 use klamm_base::error::ErrorCode;
 use klamm_base::testing::PATIENCE;
+use klamm_protocol::batch::TRANSACTIONAL;
 use klamm_storage::{KeyPrefix, Purpose};
 
 /// Waits for the effect of the store's background threads.
@@ -41,6 +46,90 @@ async fn records_are_refused_before_the_disk_is_full_and_deletions_are_not() {
     store.set_free_bytes(u64::MAX >> 1);
     until("room", || !refused(Purpose::Records)).await;
     assert_eq!(append(&partition, batch(1)).await.base_offset, 4);
+}
+
+async fn fill_disk(world: &World) {
+    let store = world.logs().store();
+    store.set_free_bytes(0);
+    until("a full disk", || store.refusal(Purpose::State).is_some()).await;
+}
+
+#[tokio::test]
+async fn retention_deletes_the_committed_part_of_a_segment_and_keeps_the_rest() {
+    let by_time = TopicConfig { retention_ms: 1_000, ..TopicConfig::default() };
+    let by_size = TopicConfig { retention_ms: -1, retention_bytes: 0, ..TopicConfig::default() };
+    for config in [by_time, by_size] {
+        let mut world = World::new();
+        let partition = led(&world, 1, &[1], 1);
+        append(&partition, batch(2)).await;
+        let open = BatchBuilder::new().attributes(TRANSACTIONAL).producer(7, 0, 0).record(NOW_MS, None, None);
+        partition.append(open.build(), Origin::Internal, Ops::new()).unwrap().await.unwrap();
+
+        // Below `min.insync.replicas`, the next records stay uncommitted.
+        partition.set_config(&Arc::new(TopicConfig { min_insync_replicas: 2, ..config }));
+        append(&partition, batch(2)).await;
+        fill_disk(&world).await;
+
+        for _ in 0..2 {
+            partition.apply_retention(NOW_MS + 1_001);
+            let expected = Offsets { log_start: 3, last_stable: 3, high_watermark: 3, log_end: 5 };
+            assert_eq!(partition.offsets(), expected);
+            let tail = partition.read(3, usize::MAX, true, ReadUpTo::LogEnd).unwrap();
+            assert_eq!(tail.len(), batch(2).len());
+        }
+
+        lead(&partition, 2, &[1, 2]);
+        assert_eq!(partition.replica_fetch(&follower_fetch(2, 5, 2)), Ok(None));
+        partition.apply_retention(NOW_MS + 1_001);
+        partition.flush().unwrap();
+        drop(partition);
+        world.reopen();
+        assert_eq!(world.partition().offsets().log_start, 5, "the rest follows once it is committed");
+    }
+}
+
+#[tokio::test]
+async fn a_full_follower_takes_the_offsets_of_its_leader_but_no_records() {
+    let world = World::new();
+    let partition = world.partition();
+    partition.follow(FollowerAssignment { leader: Some(2), leader_epoch: 1, partition_epoch: 1 });
+    let record_at =
+        |offset| BatchBuilder::new().base_offset(offset).leader_epoch(1).record(NOW_MS, None, None);
+    for offset in 0..3 {
+        let batches = record_at(offset).build();
+        let response = LeaderResponse { batches, leader_epoch: 1, high_watermark: 0, log_start: 0 };
+        partition.append_as_follower(&response, Ops::new()).unwrap().unwrap().await.unwrap();
+    }
+    fill_disk(&world).await;
+
+    let response = LeaderResponse { batches: Bytes::new(), leader_epoch: 1, high_watermark: 2, log_start: 1 };
+    assert!(partition.append_as_follower(&response, Ops::new()).unwrap().is_none());
+    assert_eq!(partition.offsets(), Offsets { log_start: 1, last_stable: 2, high_watermark: 2, log_end: 3 });
+
+    let response = LeaderResponse { batches: record_at(3).build(), ..response };
+    let refused = partition.append_as_follower(&response, Ops::new()).err().map(|error| error.code);
+    assert_eq!(refused, Some(ErrorCode::KafkaStorageError));
+}
+
+#[tokio::test]
+async fn a_deletion_stops_waiting_for_replicas_that_go_offline() {
+    let world = World::new();
+    let partition = led(&world, 1, &[1], 1);
+    append(&partition, batch(5)).await;
+    assert_eq!(partition.delete_records(4).await.unwrap(), 4);
+    let mut waiting = std::pin::pin!(partition.wait_for_low_watermark(4));
+    assert_eq!(waiting.as_mut().now_or_never(), None);
+
+    partition.lead(LeaderAssignment {
+        node_id: 1,
+        leader_epoch: 1,
+        partition_epoch: 2,
+        replicas: vec![1, 2, 3],
+        isr: vec![1],
+        adding: Vec::new(),
+        offline: vec![2, 3],
+    });
+    assert_eq!(waiting.now_or_never(), Some(Ok(())));
 }
 
 /// Writes fail and recover while producers are sending. Acknowledged records exist exactly once and in order,

@@ -10,6 +10,7 @@ mod preserved;
 mod reads;
 mod requests;
 mod rounds;
+mod stalled;
 mod windows;
 
 use std::collections::{BTreeMap, BTreeSet};

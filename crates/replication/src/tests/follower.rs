@@ -1,6 +1,7 @@
 use crate::follower::*;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{LeaderEpoch, Offset};
+use klamm_log::{BrokerStatus, Brokers, FollowerFetch, LeaderAssignment, LeaderContext, Leadership};
 
 const BACKOFF_MS: i64 = 1_000;
 
@@ -258,4 +259,36 @@ fn records_that_the_leader_cannot_compare_are_dropped_with_their_state() {
         let Some(LeaderRequest::Fetch(from)) = follower.next_request(0) else { panic!("no fetch") };
         assert_eq!(follower.fetched(from, leader.serve(from).0, &log, 0, BACKOFF_MS), expected, "{epochs:?}");
     }
+}
+
+#[test]
+fn a_full_follower_reports_its_log_start_and_is_not_awaited() {
+    let registered =
+        |epoch| Brokers([(2, BrokerStatus { epoch, is_fenced: false, is_shutting_down: false })].into());
+    let brokers = registered(70);
+    let context =
+        LeaderContext { now_ms: 0, lag_time_max_ms: 30_000, min_insync_replicas: 1, brokers: &brokers };
+    let assignment =
+        LeaderAssignment { node_id: 1, replicas: vec![1, 2], isr: vec![1], ..LeaderAssignment::default() };
+    let mut leader = Leadership::begin(None, assignment, 10, 0);
+
+    let fetch = FollowerFetch {
+        replica: 2,
+        broker_epoch: ineligible_epoch(70),
+        offset: 10,
+        log_start: 8,
+        leader_end: 10,
+    };
+    assert_eq!(leader.fetched(&fetch, 10, &context), Ok(false), "it has all records, but does not join");
+    assert_eq!(leader.proposal(10, 10, &context), None);
+    assert_eq!(leader.high_watermark(12, &context), Some(12));
+    assert_eq!(leader.low_watermark(8, &brokers), 8);
+
+    // The earliest registration after the one at offset 70 and its unfencing.
+    let successor = registered(72);
+    let replaced = LeaderContext { brokers: &successor, ..context };
+    assert_eq!(leader.fetched(&fetch, 10, &replaced), Err(ErrorCode::NotLeaderOrFollower));
+
+    let with_space = FollowerFetch { broker_epoch: 70, ..fetch };
+    assert_eq!(leader.fetched(&with_space, 10, &context), Ok(true));
 }

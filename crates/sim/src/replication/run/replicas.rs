@@ -7,7 +7,7 @@ use crate::runner::Violation;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, Offset};
 use klamm_log::ReplicaFetch;
-use klamm_replication::follower::{FetchFrom, LeaderRequest};
+use klamm_replication::follower::{FetchFrom, LeaderRequest, ineligible_epoch};
 
 impl Run {
     /// Follows up any change of a replica: sends responses and ISR changes, and checks the invariants.
@@ -28,12 +28,15 @@ impl Run {
         }
         let now_ms = self.timeline.now_ms();
         let Some(broker) = self.brokers.get_mut(&id) else { return Ok(()) };
-        let broker_epoch = broker.epoch();
+        let is_full = broker.disk_space != DiskSpace::Plenty;
+        let broker_epoch = if is_full { ineligible_epoch(broker.epoch()) } else { broker.epoch() };
+        // A fenced broker would ask as a consumer, which is not simulated.
+        let is_paused = broker.disk_space == DiskSpace::None || (is_full && !broker.brokers.is_alive(id));
         let (mut fetches, mut requests) = (Vec::new(), Vec::new());
         for replica in &mut broker.replicas {
             let log_start = replica.disk.live().log.start();
             let Role::Follower(following) = &mut replica.role else { continue };
-            if following.asked_until_ms > now_ms || broker.disk_space != DiskSpace::Plenty {
+            if following.asked_until_ms > now_ms || is_paused {
                 continue;
             }
             if let Some(LeaderRequest::Fetch(FetchFrom {
@@ -142,7 +145,7 @@ impl Run {
         life: u32,
         partition: usize,
         fetch: ReplicaFetch,
-        answer: FetchAnswer,
+        mut answer: FetchAnswer,
     ) -> Result<(), Violation> {
         let now_ms = self.timeline.now_ms();
         let rules = self.rules;
@@ -150,6 +153,10 @@ impl Run {
             return Ok(());
         }
         let Some(broker) = self.brokers.get_mut(&id) else { return Ok(()) };
+        if fetch.broker_epoch != broker.epoch() {
+            answer.records.clear();
+        }
+
         let terms = terms(now_ms, rules, &broker.brokers);
         let ReplicaFetch { offset, last_fetched_epoch, current_leader_epoch, .. } = fetch;
         let asked = FetchFrom { offset, last_fetched_epoch, current_leader_epoch };

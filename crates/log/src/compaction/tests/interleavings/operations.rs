@@ -163,6 +163,7 @@ fn apply_retention(rig: &Rig, offset: Offset) {
     log.apply_retention(now_ms);
     let (ledger, offsets) = (&mut rig.model().ledger, log.offsets());
     assert!(ledger.required(ledger.local_start..offsets.log_start).all(|record| record.time < now_ms));
+    assert!(offsets.log_start <= offsets.high_watermark);
     ledger.delete_below(offsets.log_start);
 }
 

@@ -22,6 +22,7 @@ use klamm_log::{
 use klamm_metadata::TopicImage;
 use klamm_protocol::batch::BatchView;
 use klamm_protocol::compression::Compression;
+use klamm_security::acl::Operation;
 use klamm_storage::Admitted;
 
 /// Client id of admin clients. Only these may write to internal topics.
@@ -102,7 +103,10 @@ pub(super) struct Writer<'a> {
 impl<'a> Writer<'a> {
     pub fn new(context: &'a Context, acks: i16, version: i16) -> Self {
         let acks = if acks == ACKS_ALL { Acks::InSync } else { Acks::Leader };
-        let is_own_node = context.connection.is_in_process() && !context.connection.is_impersonating();
+        let is_in_process = context.connection.is_in_process() && !context.connection.is_impersonating();
+        let is_own_node = is_in_process
+            || (context.client_id() == klamm_remote::CLIENT_ID
+                && context.check_cluster(Operation::ClusterAction).is_ok());
         let is_dated = [OWN_CLIENT_ID, DATED_CLIENT_ID].contains(&context.client_id());
         let supports = Supports::of(version, ABORTABLE_FROM, EPOCH_BUMP_FROM);
         Self {
