@@ -427,7 +427,10 @@ impl Executor {
             }
             let disk = self.disk.clone();
             let known = known.clone();
-            match blocking(move || disk.recover_state_after(&known)).await {
+            let recovered = blocking(move || disk.recover_state_after(&known)).await;
+            self.shared.read_failures.send_modify(|failures| failures.in_recovery = recovered.is_err());
+
+            match recovered {
                 Ok(durable_state) => {
                     self.config.seed = self.config.seed.wrapping_add(1);
                     self.config.auto_join |= self.shared.may_join.load(Ordering::Relaxed);

@@ -1,6 +1,7 @@
 //! Delivers committed records and changes of leadership to the listener of the log, in order. Reads the log by
 //! itself, so that a slow listener does not delay the quorum.
 
+use std::mem::replace;
 use std::sync::Arc;
 
 use klamm_base::clock::MonotonicClock as _;
@@ -45,7 +46,14 @@ pub async fn run(shared: Arc<Shared>, disk: Disk, log_start: Offset, events: mps
                 return;
             }
         }
-        match feed.catch_up(progress.committed).await {
+
+        let caught_up = feed.catch_up(progress.committed).await;
+        let has_failed = caught_up.is_err();
+        shared
+            .read_failures
+            .send_if_modified(|failures| replace(&mut failures.in_feed, has_failed) != has_failed);
+
+        match caught_up {
             Ok(true) => {}
             Ok(false) => return,
             Err(problem) => {

@@ -157,6 +157,19 @@ pub(crate) struct State {
     waiting: HashMap<Token, oneshot::Sender<Answer>>,
 }
 
+/// Readers of the metadata log whose latest attempt has failed. Each repeats its read until it succeeds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReadFailures {
+    pub(crate) in_feed: bool,
+    pub(crate) in_recovery: bool,
+}
+
+impl ReadFailures {
+    pub fn any(&self) -> bool {
+        self.in_feed || self.in_recovery
+    }
+}
+
 /// State that the handle shares with the tasks of the quorum.
 pub struct Shared {
     state: Mutex<State>,
@@ -167,6 +180,7 @@ pub struct Shared {
     pub progress: watch::Sender<Progress>,
     startup_offset: watch::Sender<Option<Offset>>,
     damage_end: watch::Sender<Option<Offset>>,
+    pub(crate) read_failures: watch::Sender<ReadFailures>,
     pub(crate) meters: Mutex<Meters>,
     pub(crate) contact: Mutex<Contact>,
     pub(crate) lineage: Lineage,
@@ -299,6 +313,7 @@ impl Quorum {
             progress: watch::Sender::new(Progress::default()),
             startup_offset: watch::Sender::new(None),
             damage_end: watch::Sender::new(None),
+            read_failures: watch::Sender::default(),
             meters: Mutex::default(),
             traffic: Arc::default(),
         });
@@ -343,6 +358,12 @@ impl Quorum {
     #[doc(hidden)]
     pub fn damage_end(&self) -> watch::Receiver<Option<Offset>> {
         self.shared.damage_end.subscribe()
+    }
+
+    /// Subscribes to the failed reads that keep this node from applying metadata.
+    #[doc(hidden)]
+    pub fn read_failures(&self) -> watch::Receiver<ReadFailures> {
+        self.shared.read_failures.subscribe()
     }
 
     /// Returns the id of the cluster.

@@ -143,3 +143,30 @@ async fn a_node_with_undetected_damage_resumes_after_a_failed_write() {
     until("the repair", || node.log().flaws().is_empty()).await;
     assert_restarts_with(directory.path(), node, &["a"]).await.stop().await;
 }
+
+#[tokio::test]
+async fn a_node_reports_that_it_cannot_read_its_metadata_until_it_can() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = Node::start(directory.path()).await;
+    let failures = node.metadata.quorum().read_failures();
+    save_snapshot(&node).await;
+
+    let mut files = std::fs::read_dir(directory.path().join("__cluster_metadata-0")).unwrap();
+    let path = files.next().unwrap().unwrap().path();
+    let intact = std::fs::read(&path).unwrap();
+    let mut corrupt = intact.clone();
+    corrupt[100] ^= 1;
+    std::fs::write(&path, corrupt).unwrap();
+    assert!(!failures.borrow().any());
+
+    // The recovery from a failed write reads the snapshot.
+    node.logs.store().fail_writes(true);
+    let refused = vec![NewTopic::with_defaults("refused")];
+    assert!(node.metadata.create_topics(refused, false, PartitionQuota::NONE).await[0].is_err());
+    node.logs.store().fail_writes(false);
+    until("the failure", || failures.borrow().any()).await;
+
+    std::fs::write(&path, intact).unwrap();
+    until("the recovery", || !failures.borrow().any()).await;
+    node.stop().await;
+}

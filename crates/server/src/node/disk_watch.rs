@@ -1,6 +1,6 @@
-//! Withdraws a broker from its cluster while its disk hangs or its store has failed.
+//! Withdraws a broker from its cluster while its disk hangs, its store has failed or its metadata log is unreadable.
 //!
-//! Such a broker cannot store the metadata log, so it never learns that others lead its partitions and coordinate its
+//! Such a broker cannot apply metadata, so it never learns that others lead its partitions and coordinate its
 //! groups. Its clients would stay with it for as long as it answers them. A disk that is only below its reserve still
 //! takes metadata, and its broker stays to serve the deletions that free space.
 
@@ -13,10 +13,11 @@ use super::BrokerHandles;
 use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::NodeId;
 use klamm_metadata::Image;
+use klamm_quorum::ReadFailures;
 use klamm_replication::registration::BrokerLifecycle;
 use klamm_storage::{Durability, Health, Ops};
 
-/// Time that a write may take, in units of `controller.quorum.fetch.timeout.ms`. It is twice that of an active controller,
+/// Time that a write may take, or reads may fail, in units of `controller.quorum.fetch.timeout.ms`. It is twice that of an active controller,
 /// whose successor is elected by then.
 const WRITE_TIMEOUTS: i64 = 10;
 /// Timeout of a request to another broker, and the pause between two rounds of them.
@@ -41,9 +42,9 @@ pub async fn run(broker: Arc<BrokerHandles>, lifecycle: Arc<BrokerLifecycle>) {
     broker.logs.store().write_only_on_own_thread();
 
     loop {
-        let cause = until_unwritable(&broker).await;
+        let cause = until_outage(&broker).await;
         tokio::select! {
-            () = until_writable(&broker) => {}
+            () = until_recovered(&broker) => {}
             never = withdraw(&broker, &lifecycle, cause) => match never {},
         }
 
@@ -53,22 +54,37 @@ pub async fn run(broker: Arc<BrokerHandles>, lifecycle: Arc<BrokerLifecycle>) {
     }
 }
 
-/// Waits until the disk hangs or the store fails, and returns the cause.
-async fn until_unwritable(broker: &BrokerHandles) -> &'static str {
+/// Waits until the broker cannot apply metadata, and returns the cause.
+async fn until_outage(broker: &BrokerHandles) -> &'static str {
     let store = broker.logs.store();
     let fetch_timeout_ms = broker.metadata.broker_config().controller_quorum_fetch_timeout_ms;
+    let timeout_ms = WRITE_TIMEOUTS * i64::from(fetch_timeout_ms);
     let mut health = store.health();
 
     tokio::select! {
-        () = store.until_hung(&broker.clock, WRITE_TIMEOUTS * i64::from(fetch_timeout_ms)) => {
-            "the disk is not responding"
-        }
+        () = store.until_hung(&broker.clock, timeout_ms) => "the disk is not responding",
         _ = health.wait_for(Health::has_failed) => "the store has failed",
+        () = until_unreadable(broker, timeout_ms) => "the metadata log is unreadable",
     }
 }
 
-/// Waits until a write succeeds. A hang may end in a failure, which then continues the same outage.
-async fn until_writable(broker: &BrokerHandles) {
+/// Waits until reads of the metadata log have failed for this long. One may fail just because a snapshot has replaced
+/// its records.
+async fn until_unreadable(broker: &BrokerHandles, timeout_ms: i64) {
+    let mut failures = broker.metadata.quorum().read_failures();
+
+    loop {
+        // The sender lives as long as the quorum.
+        let _ = failures.wait_for(ReadFailures::any).await;
+        tokio::select! {
+            _ = failures.wait_for(|failures| !failures.any()) => {}
+            () = broker.clock.sleep_for(timeout_ms) => return,
+        }
+    }
+}
+
+/// Waits until writes and reads succeed. A hang may end in a failure, which then continues the same outage.
+async fn until_recovered(broker: &BrokerHandles) {
     let store = broker.logs.store();
     let mut health = store.health();
 
@@ -76,7 +92,8 @@ async fn until_writable(broker: &BrokerHandles) {
         // The sender lives as long as the store.
         let _ = health.wait_for(|health| !health.has_failed()).await;
         // An empty write waits for all earlier ones.
-        if store.commit(Ops::new(), Durability::Process).await.is_ok() {
+        let is_written = store.commit(Ops::new(), Durability::Process).await.is_ok();
+        if is_written && !broker.metadata.quorum().read_failures().borrow().any() {
             return;
         }
         broker.clock.sleep_for(ASK_MS).await;

@@ -62,7 +62,10 @@ impl Progress {
         let health = broker.logs.store().health().borrow().clone();
         // The health explains a failure, but knows of a hang only later.
         if *broker.withdrawal.borrow() != Withdrawal::None && !health.has_failed() {
-            return Some("the disk is not responding".to_owned());
+            let is_unreadable = broker.metadata.quorum().read_failures().borrow().any();
+            let cause =
+                if is_unreadable { "the metadata log is unreadable" } else { "the disk is not responding" };
+            return Some(cause.to_owned());
         }
         let lifecycle = self.lifecycle();
         let is_fenced = |own: &Arc<BrokerImage>| own.fenced;
