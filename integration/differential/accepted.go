@@ -92,8 +92,11 @@ var accepted = []rule{
 	}},
 	{row: "a static member joins again with its own member id", field: "(Consumer|Streams)GroupHeartbeat.ErrorCode",
 		kafka: "UNRELEASED_INSTANCE_ID", diverges: true, when: ownsItsInstance},
-	{row: "a static member of a classic group with another member id than the reloaded one", field: ".*ErrorCode",
-		kafka: "FENCED_INSTANCE_ID", klamm: "UNKNOWN_MEMBER_ID", when: followsRestart},
+	{row: "a reload during a rebalance in which a static member of a classic group was replaced", field: loadedStaticIDs + `\.i\d`,
+		kafka: `member\d+`, klamm: `member\d+`, diverges: true, when: func(m *mismatch) bool {
+			// Aliases are numbered in the order in which the ids appeared.
+			return number(strings.TrimPrefix(m.klamm, "member")) > number(strings.TrimPrefix(m.kafka, "member"))
+		}},
 	{row: "a JoinGroup without the protocol that a reloaded group has chosen", field: "JoinGroup(.ErrorCode)?", diverges: true,
 		when: func(m *mismatch) bool {
 			return m.world.hasRestarted && slices.Contains(m.exchange.errors, "INCONSISTENT_GROUP_PROTOCOL")

@@ -149,6 +149,20 @@ func (w *world) classicGroup(group string) kmsg.DescribeGroupsResponseGroup {
 	return w.ask(kmsg.DescribeGroups, fields{"Groups": []string{group}}).(*kmsg.DescribeGroupsResponse).Groups[0]
 }
 
+const loadedStaticIDs = "The loaded ids of static members"
+
+// compareStaticIDs shows which member id of each instance has survived a restart.
+func (w *world) compareStaticIDs() {
+	var ids []node
+	for _, member := range w.classicGroup(w.name("g")).Members {
+		if member.InstanceID != nil {
+			ids = append(ids, leaf(*member.InstanceID, w.text("MemberID", member.MemberID)))
+		}
+	}
+	slices.SortFunc(ids, func(a, b node) int { return strings.Compare(a.name, b.name) })
+	w.observe(loadedStaticIDs, ids...)
+}
+
 func (w *world) takeAnswer(m *classicMember) {
 	request := m.unanswered
 	m.unanswered, m.next = nil, kmsg.JoinGroup

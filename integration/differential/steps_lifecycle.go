@@ -33,6 +33,7 @@ func (w *world) resume() {
 	w.disconnect()
 	w.hasRestarted, w.session = true, fetchSession{}
 	w.survey()
+	w.compareStaticIDs()
 }
 
 // survey compares all that the sequence has stored in logs and coordinators.

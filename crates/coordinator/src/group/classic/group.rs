@@ -135,9 +135,8 @@ pub struct ClassicGroup {
     awaiting_join_count: usize,
     /// Loaded members that have not joined since. The record holds only the chosen one of their protocols.
     loaded_members: OrdSet<Arc<str>>,
-    /// Loaded static members that have neither joined nor sent a heartbeat since. They may have got another member id
-    /// in a rebalance that was not recorded.
-    unconfirmed_members: OrdSet<Arc<str>>,
+    /// The last record, if it has static members. During a rebalance it is older than the other fields.
+    static_record: Option<Arc<GroupMetadata>>,
 }
 
 /// Whether a joining member has a protocol in common with all members.
@@ -170,7 +169,7 @@ impl ClassicGroup {
             supported_protocols: OrdMap::new(),
             awaiting_join_count: 0,
             loaded_members: OrdSet::new(),
-            unconfirmed_members: OrdSet::new(),
+            static_record: None,
         }
     }
 
@@ -264,23 +263,30 @@ impl ClassicGroup {
     /// Notes that only the record tells about the members.
     pub(super) fn mark_loaded(&mut self) {
         self.loaded_members = self.members.keys().cloned().collect();
-        self.unconfirmed_members = self.static_members.values().cloned().collect();
-    }
-
-    /// Returns true if a static member has not used its recorded member id since the load.
-    pub(super) fn is_unconfirmed(&self, member_id: &str) -> bool {
-        self.unconfirmed_members.contains(member_id)
-    }
-
-    /// Notes that a static member has used its recorded member id.
-    pub(super) fn confirm(&mut self, member_id: &str) {
-        self.unconfirmed_members.remove(member_id);
     }
 
     /// Notes that the record no longer tells about a member, because it has joined, was replaced or is gone.
     pub(super) fn unmark_loaded(&mut self, member_id: &str) {
         self.loaded_members.remove(member_id);
-        self.unconfirmed_members.remove(member_id);
+    }
+
+    /// Changes the last record so that it has the current member id of an instance, and returns it. Returns `None` if
+    /// the record does not have the instance under another member id.
+    pub(super) fn amend_record(&mut self, group_instance_id: &str) -> Option<GroupMetadata> {
+        let member_id = self.static_members.get(group_instance_id)?;
+        let last = self.static_record.as_deref()?;
+        let index = last.members.iter().position(|member| {
+            member.group_instance_id.as_deref() == Some(group_instance_id) && member.member_id != *member_id
+        })?;
+
+        let mut record = last.clone();
+        let replaced_id = std::mem::replace(&mut record.members[index].member_id, member_id.clone());
+        if record.leader == Some(replaced_id) {
+            record.leader = Some(member_id.clone());
+        }
+
+        self.static_record = Some(Arc::new(record.clone()));
+        Some(record)
     }
 
     fn support(&self, protocol_name: &str) -> usize {
@@ -317,9 +323,7 @@ impl ClassicGroup {
         if let Some(instance) = group_instance_id {
             let current = self.static_members.get(instance).ok_or(ErrorCode::UnknownMemberId)?;
             if **current != *member_id {
-                // A client that is unknown joins again without its member id. One that is fenced gives up.
-                let is_known = !self.is_unconfirmed(current);
-                return Err(if is_known { ErrorCode::FencedInstanceId } else { ErrorCode::UnknownMemberId });
+                return Err(ErrorCode::FencedInstanceId);
             }
         }
         self.members.get(member_id).ok_or(ErrorCode::UnknownMemberId)
@@ -430,13 +434,15 @@ impl ClassicGroup {
         if !group.members.is_empty() {
             group.state = GroupState::Stable;
         }
+        if !group.static_members.is_empty() {
+            group.static_record = Some(Arc::new(record.clone()));
+        }
         if let Some(before) = before {
             let changed = before.state != group.state;
             group.previous_state = if changed { before.state } else { before.previous_state };
             group.pending_members = before.pending_members.clone();
             group.pending_sync = before.pending_sync.clone();
             group.loaded_members = before.loaded_members.clone();
-            group.unconfirmed_members = before.unconfirmed_members.clone();
         }
         group.subscribed_topics = group.parse_subscribed_topics();
         group

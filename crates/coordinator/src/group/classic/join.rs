@@ -201,7 +201,8 @@ impl ClassicUpdate<'_> {
     fn join_without_id(&mut self, token: JoinToken, mut request: JoinGroup) {
         let prefix = request.group_instance_id.as_ref().unwrap_or(&request.client_id);
         let member_id: Arc<str> = format!("{prefix}-{}", request.new_member_uuid).into();
-        let existing = request.group_instance_id.as_ref().and_then(|id| self.group.static_members.get(id));
+        let group_instance_id = request.group_instance_id.clone();
+        let existing = group_instance_id.as_ref().and_then(|id| self.group.static_members.get(id));
         if let Some(old_member_id) = existing.cloned() {
             self.rejoin_static(token, request, old_member_id, member_id);
         } else if request.group_instance_id.is_none() && request.member_id_required {
@@ -211,6 +212,11 @@ impl ClassicUpdate<'_> {
         } else {
             request.member_id = member_id;
             self.add_member(token, request);
+        }
+
+        // The last record may also have an instance that was removed since.
+        if let Some(group_instance_id) = group_instance_id {
+            self.record_member_id(&group_instance_id);
         }
     }
 

@@ -122,6 +122,16 @@ impl<'a> ClassicUpdate<'a> {
         self.decision.events.push(Event::Record(Record::Group { group_id, value: Some(value) }));
     }
 
+    /// Writes the last record again if a static member has got another id since. The next assignment would record the
+    /// id too late: a reload before it would fence the member, and admit the process that it has replaced.
+    pub(super) fn record_member_id(&mut self, group_instance_id: &str) {
+        let Some(value) = self.group.amend_record(group_instance_id) else { return };
+
+        // The record is not applied, because the group is ahead of it.
+        let group_id = self.group.group_id.clone();
+        self.decision.events.push(Event::Record(Record::Group { group_id, value: Some(value) }));
+    }
+
     /// Writes a group that was converted from a consumer group, and starts the sessions of its members.
     pub(in crate::group) fn record_group(&mut self) {
         let record = self.group.to_record(self.now_ms, |member| member.assignment.clone());

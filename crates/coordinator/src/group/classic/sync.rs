@@ -165,9 +165,6 @@ impl ClassicUpdate<'_> {
     /// Restarts the member's session, and tells the member if it has to rejoin.
     fn heartbeat(&mut self, request: &Heartbeat) -> Result<(), ErrorCode> {
         self.group.validate_member(&request.member_id, request.group_instance_id.as_deref())?;
-        if self.group.is_unconfirmed(&request.member_id) {
-            self.group.confirm(&request.member_id);
-        }
         if request.generation_id != self.group.generation_id {
             return Err(ErrorCode::IllegalGeneration);
         }

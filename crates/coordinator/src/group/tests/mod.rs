@@ -144,10 +144,14 @@ impl World {
         assert_eq!(self.runtime.core.offsets, self.written.offsets, "offsets differ after a restart");
         for (group_id, group) in &self.runtime.core.groups {
             let Group::Classic(group) = group else { continue };
-            let is_persisted = matches!(group.state, GroupState::Stable | GroupState::Empty);
-            if let Some(Group::Classic(written)) = self.written.groups.get(group_id).filter(|_| is_persisted)
-            {
+            let Some(Group::Classic(written)) = self.written.groups.get(group_id) else { continue };
+            written.check();
+            if matches!(group.state, GroupState::Stable | GroupState::Empty) {
                 assert_eq!(lasting(group), lasting(written), "group differs after a restart");
+            }
+            for (instance, member_id) in &group.static_members {
+                let written_id = written.static_members.get(instance);
+                assert!(written_id.is_none_or(|id| id == member_id), "a restart would fence {member_id}");
             }
         }
     }
