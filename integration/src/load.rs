@@ -15,7 +15,7 @@ use kafka_protocol::records::{
     Compression, Record, RecordBatchDecoder, RecordBatchEncoder, RecordEncodeOptions, TimestampType,
 };
 
-use crate::wire::Connection;
+use crate::wire::{Connection, assert_retriable};
 
 const PRODUCE_VERSION: i16 = 11;
 const FETCH_VERSION: i16 = 12;
@@ -232,7 +232,10 @@ fn topic_name(name: &str) -> TopicName {
 /// Requests a producer id and epoch for a new idempotent producer.
 ///
 /// # Errors
-/// If the connection is closed, or the broker returns an error.
+/// If the connection is closed, or the broker returns a retriable error.
+///
+/// # Panics
+/// If the error is not retriable.
 pub fn init_producer_id(connection: &mut Connection) -> io::Result<Session> {
     let request = InitProducerIdRequest::default()
         .with_transactional_id(None)
@@ -241,6 +244,7 @@ pub fn init_producer_id(connection: &mut Connection) -> io::Result<Session> {
         .with_producer_epoch(-1);
     let response = connection.call(INIT_PRODUCER_ID_VERSION, &request)?;
     if response.error_code != 0 {
+        assert_retriable("InitProducerId", response.error_code);
         return Err(io::Error::other(format!("InitProducerId error {}", response.error_code)));
     }
     Ok(Session { id: response.producer_id.0, epoch: response.producer_epoch, since: 0 })

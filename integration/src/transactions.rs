@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -25,17 +25,20 @@ use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEnc
 
 use crate::chance::{self, Random};
 use crate::cluster::client::Routes;
+use crate::cluster::excuses::Excuses;
 use crate::committed;
 use crate::report;
 use crate::until;
-use crate::wire::Connection;
+use crate::wire::{Connection, assert_retriable};
 
 /// Topic that transactions write to.
 pub const TOPIC: &str = "ledger";
 /// Number of partitions.
 pub const PARTITIONS: i32 = 4;
-/// Number of producers. Those with even numbers use transactions V2 (KIP-890), the others V1.
+/// Number of producers that run throughout. Those with even numbers use transactions V2 (KIP-890), the others V1.
 pub const WRITERS: u16 = 4;
+/// Usual [`Work::timeout`].
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 const PATIENCE: Duration = Duration::from_secs(120);
 /// Pause before a request is sent again.
 const BACKOFF: Duration = Duration::from_millis(10);
@@ -116,10 +119,10 @@ pub struct Work {
     pub routes: Routes,
     /// Producers resend a request after a lost connection, as real clients do. If false, they call InitProducerId again.
     pub resends: bool,
-    /// Brokers are paused during the test. A resumed broker still acts as coordinator and leader until it learns of its
-    /// successors: like Apache Kafka, it refuses newer producer epochs and transactions, which it does not know. Producers
-    /// then abort and call InitProducerId again.
-    pub freezes: bool,
+    /// A producer that is refused with an excuse calls InitProducerId again. Any other fatal error fails the test.
+    pub excuses: Excuses,
+    /// `transaction.timeout.ms`. It must outlast every fault, as a transaction that has timed out is refused too.
+    pub timeout: Duration,
     /// The cluster has brokers of Apache Kafka. These take the last stable offset before they read, so a response may hold
     /// records beyond it (`Partition.fetchRecords`).
     pub has_kafka: bool,
@@ -133,13 +136,17 @@ pub struct Work {
 struct World {
     routes: Routes,
     resends: bool,
-    freezes: bool,
+    excuses: Excuses,
+    timeout: Duration,
     has_kafka: bool,
     pace: Duration,
+    seed: u64,
+    /// Number of producers that were started.
+    writers: AtomicU16,
     finished: AtomicBool,
     ended: AtomicU64,
     zombies: AtomicU64,
-    refused_by_former: AtomicU64,
+    excused: AtomicU64,
     history: Mutex<BTreeMap<(u16, i64), Transaction>>,
 }
 
@@ -248,7 +255,13 @@ fn is_transient(code: i16) -> bool {
     matches!(code, 3 | 5..=7 | 13..=16 | 19 | 20 | CONCURRENT_TRANSACTIONS | 56 | 74 | 75)
 }
 
-impl Writer<'_> {
+impl<'a> Writer<'a> {
+    fn new(world: &'a World) -> Self {
+        let number = world.writers.fetch_add(1, Ordering::SeqCst);
+        let random = Random::new(world.seed.wrapping_add(u64::from(number)));
+        Self { world, number, is_newer: number.is_multiple_of(2), random, next: 0 }
+    }
+
     fn transactional_id(&self) -> TransactionalId {
         TransactionalId(text(&format!("writer-{}", self.number)))
     }
@@ -264,7 +277,7 @@ impl Writer<'_> {
     fn begin(&self) -> Session {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(Some(self.transactional_id()))
-            .with_transaction_timeout_ms(60_000);
+            .with_transaction_timeout_ms(i32::try_from(self.world.timeout.as_millis()).unwrap_or(i32::MAX));
         let mut links = Connections::new(&self.world.routes);
         let answer =
             links.call_until_done(&self.coordinator(), 5, &request, true, |answer| answer.error_code);
@@ -286,30 +299,33 @@ impl Writer<'_> {
         session.links.call_until_done(to, version, request, self.world.resends, code)
     }
 
-    fn run(&mut self) {
+    fn run(&mut self, pace: Duration, finished: &AtomicBool) {
+        let _alarm = Finish { finished: &self.world.finished, alarm: true };
         let mut session = self.begin();
-        while !self.world.finished.load(Ordering::SeqCst) {
-            thread::sleep(self.world.pace);
+        while !finished.load(Ordering::SeqCst) {
+            thread::sleep(pace);
+            let began = Instant::now();
             self.next += 1;
             let mut entries = BTreeSet::new();
             let written = self.write(&mut session, &mut entries);
             let choice = self.random.below(100);
             let told = match written {
                 Err(lost) => {
-                    self.expect_lost(&lost);
+                    self.expect_lost(&lost, began);
                     session = self.begin();
                     End::Aborted
                 }
                 Ok(()) if choice < 70 => match self.end(&mut session, true) {
                     Ok(()) => End::Committed,
                     Err(lost) => {
-                        self.expect_lost(&lost);
+                        self.expect_lost(&lost, began);
                         session = self.begin();
                         End::Unknown
                     }
                 },
                 Ok(()) if choice < 85 => {
-                    if self.end(&mut session, false).is_err() {
+                    if let Err(lost) = self.end(&mut session, false) {
+                        self.expect_lost(&lost, began);
                         session = self.begin();
                     }
                     End::Aborted
@@ -339,8 +355,8 @@ impl Writer<'_> {
     }
 
     /// Checks that a transaction failed for a valid reason. Each transactional id has one producer, so these are a lost
-    /// connection, or a resumed broker that does not know its successor yet.
-    fn expect_lost(&self, lost: &Failure) {
+    /// connection, or a broker that has had an excuse since the transaction began.
+    fn expect_lost(&self, lost: &Failure, began: Instant) {
         if let Failure::Refused { request, broker, code } = lost {
             let (number, next) = (self.number, self.next);
             let is_outdated = matches!(
@@ -349,9 +365,11 @@ impl Writer<'_> {
             );
             let what =
                 format!("transaction {next} of writer {number}: {request} was refused by {broker}: {code}");
-            assert!(self.world.freezes && is_outdated, "{what}");
-            report(&what);
-            self.world.refused_by_former.fetch_add(1, Ordering::SeqCst);
+            let Some(excuse) = self.world.excuses.find(broker, began).filter(|_| is_outdated) else {
+                panic!("{what}, a fatal error that no fault justifies");
+            };
+            report(&format!("{what}, excused by {excuse:?}"));
+            self.world.excused.fetch_add(1, Ordering::SeqCst);
         }
     }
 
@@ -495,7 +513,7 @@ struct Reader {
 
 impl Reader {
     /// Fetches once. Returns the last stable offset and the high watermark. `is_exact`: every record must lie below the
-    /// last stable offset of the same response.
+    /// last stable offset of the same response, and every error must be retriable.
     fn read(&mut self, links: &mut Connections, is_exact: bool) -> io::Result<(i64, i64)> {
         let leader = Role::Leader(self.partition);
         let request = committed::request(TOPIC, self.partition, self.position, FETCH_BYTES);
@@ -504,6 +522,9 @@ impl Reader {
             Ok(answer) => answer,
             Err(code) => {
                 assert_ne!(code, 1, "what was read of partition {} is lost", self.partition);
+                if is_exact {
+                    assert_retriable("Fetch", code);
+                }
                 links.forget(&leader);
                 return Err(io::Error::other(format!("error {code}")));
             }
@@ -581,8 +602,8 @@ pub struct Counts {
     pub decided_later: usize,
     /// Fenced producers that tried to go on and were refused.
     pub zombies: u64,
-    /// Transactions refused by a resumed broker that had lost its role.
-    pub refused_by_former: u64,
+    /// Transactions that a broker with an excuse has refused.
+    pub excused: u64,
     /// Records in committed transactions.
     pub records: usize,
 }
@@ -593,7 +614,7 @@ fn check(world: &World, readers: &[Reader]) -> Counts {
     let mut seen = BTreeMap::<(u16, i64), BTreeSet<(i32, Entry)>>::new();
     let mut counts = Counts {
         zombies: world.zombies.load(Ordering::SeqCst),
-        refused_by_former: world.refused_by_former.load(Ordering::SeqCst),
+        excused: world.excused.load(Ordering::SeqCst),
         ..Counts::default()
     };
     for reader in readers {
@@ -630,7 +651,7 @@ fn check(world: &World, readers: &[Reader]) -> Counts {
         }
     }
     assert!(seen.is_empty(), "records of unknown transactions: {seen:?}");
-    for writer in 0..WRITERS {
+    for writer in 0..world.writers.load(Ordering::SeqCst) {
         let want = offsets.get(&writer).copied().unwrap_or(-1);
         assert_eq!(committed_offset(&mut links, writer), want, "the offset of writer {writer}");
     }
@@ -664,6 +685,19 @@ impl Progress<'_> {
         assert!(!self.0.finished.load(Ordering::SeqCst), "a writer or reader failed; see above");
         self.0.ended.load(Ordering::SeqCst)
     }
+
+    /// Runs `harm` beside this many more producers, which do not pause between transactions.
+    pub fn with_more_producers(&self, count: u16, harm: impl FnOnce()) {
+        let finished = &AtomicBool::new(false);
+        thread::scope(|scope| {
+            let _finish = Finish { finished, alarm: false };
+            for _ in 0..count {
+                let mut writer = Writer::new(self.0);
+                scope.spawn(move || writer.run(Duration::ZERO, finished));
+            }
+            harm();
+        });
+    }
 }
 
 /// Runs producers and consumers while `harm` injects faults, then checks every transaction.
@@ -671,29 +705,28 @@ impl Progress<'_> {
 /// # Panics
 /// If a transaction differs from what its producer was told.
 pub fn under_transactions(work: Work, harm: impl FnOnce(&Progress<'_>, &mut Random)) -> Counts {
-    let Work { routes, resends, freezes, has_kafka, pace, seed } = work;
+    let Work { routes, resends, excuses, timeout, has_kafka, pace, seed } = work;
     let world = &World {
         routes,
         resends,
-        freezes,
+        excuses,
+        timeout,
         has_kafka,
         pace,
+        seed,
+        writers: AtomicU16::new(0),
         finished: AtomicBool::new(false),
         ended: AtomicU64::new(0),
         zombies: AtomicU64::new(0),
-        refused_by_former: AtomicU64::new(0),
+        excused: AtomicU64::new(0),
         history: Mutex::default(),
     };
     let readers = thread::scope(|scope| {
         let finish = Finish { finished: &world.finished, alarm: false };
         let writers: Vec<_> = (0..WRITERS)
-            .map(|number| {
-                let random = Random::new(seed.wrapping_add(u64::from(number)));
-                let is_newer = number % 2 == 0;
-                scope.spawn(move || {
-                    let _alarm = Finish { finished: &world.finished, alarm: true };
-                    Writer { world, number, is_newer, random, next: 0 }.run();
-                })
+            .map(|_| {
+                let mut writer = Writer::new(world);
+                scope.spawn(move || writer.run(pace, &world.finished))
             })
             .collect();
         let readers = scope.spawn(|| {

@@ -7,6 +7,7 @@ use std::net::{TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, HeaderVersion as _, Request, StrBytes};
 
@@ -22,6 +23,16 @@ impl<T: Read + Write + Debug + Send + Sync> Transport for T {}
 pub type Handshake = fn(TcpStream) -> io::Result<Connection>;
 
 pub const PLAINTEXT: Handshake = |socket| Ok(Connection::over(socket));
+
+/// # Panics
+/// Unless real clients send a request again after this error.
+pub fn assert_retriable(request: &str, code: i16) {
+    let error = ResponseError::try_from_code(code);
+    assert!(
+        error.is_some_and(|error| error.is_retriable()),
+        "{request} got the fatal error {code}, {error:?}"
+    );
+}
 
 /// Connection to a broker. Responses arrive in the order of the requests.
 #[derive(Debug)]

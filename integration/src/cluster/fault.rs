@@ -20,6 +20,14 @@ const DISK_ERRORS: [(&str, &str, Errno, Option<u32>); 8] = [
     ("create,write,sync,allocate,truncate,rename,unlink", "*/data/*", Errno::ReadOnly, None),
 ];
 
+const EXCEEDED_QUOTA: faults::Fault<'static> = faults::Fault {
+    calls: "create,write,allocate",
+    paths: "*/data/*",
+    error: Some(Errno::Quota),
+    skip: 0,
+    times: None,
+};
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     Killed,
@@ -39,6 +47,8 @@ pub enum Fault {
     Full,
     /// System calls on the disk fail, according to this entry of [`DISK_ERRORS`].
     Failing(usize),
+    /// Every write fails with a quota error, so the store fails and stays so, while the process lives on.
+    OverQuota,
     /// Restarted with log output that cannot be written.
     Unread(Output),
     Slow,
@@ -74,7 +84,7 @@ impl Fault {
     /// True if the node may exit by itself, until [`Cluster::forbid_exit`].
     #[must_use]
     pub fn may_exit(self) -> bool {
-        matches!(self, Self::NoDescriptors | Self::Full | Self::Failing(_) | Self::Detached)
+        matches!(self, Self::NoDescriptors | Self::Full | Self::Failing(_) | Self::OverQuota | Self::Detached)
     }
 
     /// Directions that are cut, as pairs of sender and receiver.
@@ -113,6 +123,7 @@ impl Fault {
                     cluster
                         .fail_disk(id, &faults::Fault { calls, paths, error: Some(error), skip: 0, times });
                 }
+                Self::OverQuota => cluster.fail_disk(id, &EXCEEDED_QUOTA),
                 Self::Unread(output) => cluster.launch_to(id, output),
                 Self::Slow => cluster.set_condition(id, Condition::FlushRate, SLOW_BYTES_S),
                 Self::Hung => {
@@ -140,7 +151,7 @@ impl Fault {
             Self::Frozen => cluster.thaw(id),
             Self::NoDescriptors => cluster.restore_descriptors(id),
             Self::Full => cluster.free_disk(id),
-            Self::Failing(_) | Self::Hung => cluster.repair_disk(id),
+            Self::Failing(_) | Self::OverQuota | Self::Hung => cluster.repair_disk(id),
             Self::Unread(_) => drop(cluster.terminate(id)),
             Self::Slow => cluster.set_condition(id, Condition::FlushRate, 0),
             Self::Detached => {

@@ -2,13 +2,14 @@
 //!
 //! - [`Layout`] describes the nodes, [`Cluster`] runs them and injects faults;
 //! - [`node`]: a node's files and process; [`resources`]: its disk and its file descriptors;
-//! - [`fault`]: what can go wrong with a node;
+//! - [`fault`]: what can go wrong with a node; [`excuses`]: when that justifies a fatal error;
 //! - [`network`]: network namespaces of the nodes, and cuts between them;
 //! - [`client`]: clients that follow leaders and coordinators;
 //! - [`ledger`]: every acknowledged and fetched record, and the checks on them;
 //! - [`work`]: load during faults.
 
 pub mod client;
+pub mod excuses;
 pub mod fault;
 pub mod ledger;
 pub mod network;
@@ -30,6 +31,7 @@ use crate::process::{binary, until};
 use crate::tools::Tools;
 use crate::wire::{Handshake, PLAINTEXT};
 use client::Routes;
+use excuses::{Excuse, Excuses};
 use network::{Namespace, Network};
 pub use node::Node;
 use node::Output;
@@ -215,6 +217,8 @@ impl Layout {
 #[derive(Debug)]
 pub struct Cluster {
     pub nodes: Vec<Node>,
+    /// Records each freeze, until [`Self::await_brokers`] has seen the node back in the cluster.
+    pub excuses: Excuses,
     layout: Layout,
     network: Option<Network>,
     tools: Option<Tools>,
@@ -260,7 +264,8 @@ impl Cluster {
             })
             .collect();
         let supervised = BTreeMap::new();
-        let mut cluster = Self { nodes, layout, network, tools: None, supervised, scratch };
+        let excuses = Excuses::default();
+        let mut cluster = Self { nodes, excuses, layout, network, tools: None, supervised, scratch };
         let controllers = cluster.controllers();
         for node in &mut cluster.nodes {
             node.configure(&cluster.layout, &controllers);
@@ -398,6 +403,7 @@ impl Cluster {
                 (seen == brokers).then_some(())
             });
         }
+        self.excuses.end_freezes();
     }
 
     /// Calls `ask` until it returns a value. Restarts supervised nodes meanwhile.
@@ -468,6 +474,7 @@ impl Cluster {
 
     /// Pauses a node with SIGSTOP. Its connections stay open.
     pub fn freeze(&self, id: i32) {
+        self.excuses.begin(Excuse::Frozen(self.node(id).address()));
         self.node(id).signal("STOP");
     }
 

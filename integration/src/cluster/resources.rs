@@ -107,12 +107,12 @@ impl Node {
         });
     }
 
-    /// Used space of its file system.
-    fn used_bytes(&self) -> u64 {
-        let output = Command::new("df").args(["-Pk"]).arg(self.data()).output().expect("cannot run df");
-        let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        let used = text.lines().nth(1).and_then(|line| line.split_whitespace().nth(2)?.parse::<u64>().ok());
-        used.expect("df reports no used space") * 1024
+    /// Bytes of its file system in a column of `df`: `size`, `used` or `avail`.
+    fn space(&self, column: &str) -> u64 {
+        let output =
+            Command::new("df").args(["-B1", &format!("--output={column}")]).arg(self.data()).output();
+        let text = String::from_utf8_lossy(&output.expect("cannot run df").stdout).into_owned();
+        text.lines().nth(1).and_then(|line| line.trim().parse().ok()).expect("df reports no number")
     }
 
     /// Sets the soft limit of open files; `None` raises it to the hard limit.
@@ -143,11 +143,32 @@ impl Cluster {
                 .output();
             filled.expect("fallocate can be started");
         } else {
-            node.resize(|node| node.used_bytes() + 4096);
+            node.resize(|node| node.space("used") + 4096);
         }
     }
 
-    /// Undoes [`Self::fill_disk`].
+    /// Size of a node's file system.
+    #[must_use]
+    pub fn disk_bytes(&self, id: i32) -> u64 {
+        self.node(id).space("size")
+    }
+
+    /// Leaves at most this much free space on a node's file system.
+    ///
+    /// # Panics
+    /// Unless the node has one of [`Disks::Images`].
+    pub fn leave_free(&self, id: i32, bytes: u64) {
+        let node = self.node(id);
+        assert_eq!(node.disks, Disks::Images, "only an image may be filled");
+
+        let ballast = node.data().join(BALLAST);
+        let length = fs::metadata(&ballast).map_or(0, |file| file.len());
+        let length = length + node.space("avail").saturating_sub(bytes);
+        let is_grown = run("fallocate", &["-l", &length.to_string(), &ballast.display().to_string()]);
+        assert!(is_grown, "cannot fill the disk of node {id}");
+    }
+
+    /// Undoes [`Self::fill_disk`] or [`Self::leave_free`].
     ///
     /// # Panics
     /// If the node has no file system of its own.

@@ -11,10 +11,11 @@ use kafka_protocol::messages::{InitProducerIdRequest, TransactionalId};
 use kafka_protocol::protocol::StrBytes;
 
 use integration::cluster::client::{Routes, commit, committed};
+use integration::cluster::excuses::Excuses;
 use integration::cluster::{Cluster, Kind, Layout, Voters};
 use integration::committed::{Text, read_all};
 use integration::load::{Identity, ProducedBatch, Session, Shape, produce};
-use integration::transactions::{PARTITIONS, TOPIC, WRITERS, Work, under_transactions};
+use integration::transactions::{PARTITIONS, TIMEOUT, TOPIC, WRITERS, Work, under_transactions};
 use integration::{Klamm, Output, binary, http, until};
 
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -106,8 +107,15 @@ fn a_static_quorum_comes_back_with_whole_transactions_and_its_configuration() {
     routes.create_topic("replicated", 1, 3, &[]);
     write(&routes, "replicated", 0, 0);
     let pace = Duration::from_millis(2);
-    let work =
-        Work { routes: routes.clone(), resends: false, freezes: false, has_kafka: false, pace, seed: 1 };
+    let work = Work {
+        routes: routes.clone(),
+        resends: false,
+        excuses: Excuses::default(),
+        timeout: TIMEOUT,
+        has_kafka: false,
+        pace,
+        seed: 1,
+    };
     under_transactions(work, |progress, _| {
         let await_ended =
             |count| until("transactions", PATIENCE, || (progress.ended() >= count).then_some(()));
@@ -183,8 +191,15 @@ fn a_backup_under_load_has_whole_transactions_with_their_offsets() {
         Klamm::spawn(&[&FEW_PARTITIONS[..], &["--topic", &format!("{TOPIC}:{PARTITIONS}")]].concat());
     let (original, address) = (routes(&broker), broker.bootstrap().to_owned());
     let pace = Duration::from_millis(2);
-    let work =
-        Work { routes: original.clone(), resends: false, freezes: false, has_kafka: false, pace, seed: 1 };
+    let work = Work {
+        routes: original.clone(),
+        resends: false,
+        excuses: Excuses::default(),
+        timeout: TIMEOUT,
+        has_kafka: false,
+        pace,
+        seed: 1,
+    };
     let mut before = BTreeSet::new();
     under_transactions(work, |progress, _| {
         let await_ended =

@@ -211,7 +211,15 @@ fn acknowledged_records_survive_all_faults() {
     let began = Instant::now();
     let bootstrap = cluster.bootstrap();
     let (routes, has_kafka) = (cluster.routes(), Kind::under_test() == Kind::Kafka);
-    let work = Work { routes, resends: true, freezes: true, has_kafka, pace: 10 * pace, seed };
+    let work = Work {
+        routes,
+        resends: true,
+        excuses: cluster.excuses.clone(),
+        timeout: transactions::TIMEOUT,
+        has_kafka,
+        pace: 10 * pace,
+        seed,
+    };
     let harm = |cluster: &mut Cluster, progress: &Progress<'_>| {
         let start = |(client, number): &(Client, u16)| client.load(&bootstrap, TOPIC, PARTITIONS, *number);
         let mut producing: Vec<RunningProducer> = clients.iter().map(start).collect();

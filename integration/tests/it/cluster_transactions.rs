@@ -11,7 +11,7 @@ use integration::chance::Random;
 use integration::cluster::{Cluster, Kind, Layout, Voters};
 use integration::report;
 use integration::transactions::{
-    PARTITIONS, Progress, TOPIC, WRITERS, Work, seconds, seed, under_transactions,
+    PARTITIONS, Progress, TIMEOUT, TOPIC, WRITERS, Work, seconds, seed, under_transactions,
 };
 use integration::wire::Connection;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -55,7 +55,15 @@ fn lose_nodes(mut layout: Layout, freezes: bool) {
     let mut cluster = Cluster::start(layout);
     cluster.routes().create_topic(TOPIC, PARTITIONS, 3, &[]);
     let routes = cluster.routes().with_answer_timeout(ANSWER);
-    let work = Work { routes, resends: true, freezes, has_kafka, pace: PACE, seed: seed() };
+    let work = Work {
+        routes,
+        resends: true,
+        excuses: cluster.excuses.clone(),
+        timeout: TIMEOUT,
+        has_kafka,
+        pace: PACE,
+        seed: seed(),
+    };
     let (length, seed) = (seconds(8), work.seed);
     let (mut losses, mut longest) = (0, Duration::ZERO);
     let counts = under_transactions(work, |progress, random| {

@@ -8,8 +8,9 @@
 use std::time::{Duration, Instant};
 
 use integration::cluster::client::Routes;
+use integration::cluster::excuses::Excuses;
 use integration::report;
-use integration::transactions::{PARTITIONS, TOPIC, Work, seconds, seed, under_transactions};
+use integration::transactions::{PARTITIONS, TIMEOUT, TOPIC, Work, seconds, seed, under_transactions};
 use integration::{Klamm, until};
 
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -18,8 +19,15 @@ const PATIENCE: Duration = Duration::from_secs(120);
 fn transactions_are_atomic() {
     let mut broker = Klamm::spawn(&["--topic", &format!("{TOPIC}:{PARTITIONS}")]);
     let routes = Routes::new(vec![broker.bootstrap().to_owned()]).with_answer_timeout(PATIENCE);
-    let work =
-        Work { routes, resends: false, freezes: false, has_kafka: false, pace: Duration::ZERO, seed: seed() };
+    let work = Work {
+        routes,
+        resends: false,
+        excuses: Excuses::default(),
+        timeout: TIMEOUT,
+        has_kafka: false,
+        pace: Duration::ZERO,
+        seed: seed(),
+    };
     let (length, seed) = (seconds(10), work.seed);
     let mut kills = 0;
     let counts = under_transactions(work, |progress, random| {

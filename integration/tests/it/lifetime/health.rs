@@ -81,6 +81,7 @@ impl Life {
             }
             Ok(())
         });
+        cluster.excuses.end_freezes();
     }
 
     /// Checks what is promised while these faults are active.
@@ -103,8 +104,11 @@ impl Life {
             brokers.iter().copied().find(|id| works(id) && !is_peer(*id)),
             1_000_000 + self.random.below(1_000_000),
         );
-        let mut unready: Vec<i32> =
-            brokers.iter().copied().filter(|id| has(*id, |fault| fault == Fault::Full)).collect();
+        let mut unready: Vec<i32> = brokers
+            .iter()
+            .copied()
+            .filter(|id| has(*id, |fault| matches!(fault, Fault::Full | Fault::OverQuota)))
+            .collect();
         let mut alerts = Vec::from_iter(
             faults.iter().filter_map(|(fault, id)| alert_of(*fault, *id, brokers.contains(id))),
         );
@@ -114,7 +118,7 @@ impl Life {
                 write_metadata(cluster, id, "max.message.bytes", &value.to_string())
             });
             if let [(fault, victim)] = faults
-                && (is_absent(victim) || *fault == Fault::Hung)
+                && (is_absent(victim) || matches!(fault, Fault::Hung | Fault::OverQuota))
                 && self.replicas > 1
             {
                 note("CheckFailover", format!("from node {victim}"));
@@ -126,6 +130,10 @@ impl Life {
                         })
                     })
                 });
+                if self.replicas > self.min_isr() {
+                    note("CheckResidents", format!("without node {victim}"));
+                    self.residents.await_writes(cluster);
+                }
                 self.await_gauges(cluster, &Vec::from_iter(self.members.iter().copied().filter(works)));
             }
         } else if !is_majority(controllers.iter().filter(|id| !is_absent(id)).count()) {

@@ -8,26 +8,29 @@ use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use integration::chance::Random;
+use integration::cluster::excuses::Excuse;
 use integration::cluster::work::{Load, Progress, under_load};
 use integration::cluster::{Cluster, Voters};
 use integration::faults::Condition;
 use integration::load::Shape;
-use integration::report;
 use integration::transactions::{self, Work, under_transactions};
+use integration::{binary, report};
 
 use super::client::{REGISTRY_PORT, file};
+use super::full_disks::REMEDIES;
 use super::model::{ARCHIVE, Checked, Model, Topic, each_replica, ensure};
 use super::monitoring::Scrape;
 use super::operator::{ACTIONS, Action};
 use super::records::{LARGE, Records};
-use super::setup::{MACHINES, MIN_ISR, Setup};
+use super::residents::Residents;
+use super::setup::{MACHINES, MIN_ISR, Setup, TRANSACTION_TIMEOUT};
 use super::step::fault_names;
 
 /// Topic of the continuous load.
 pub const ORDERS: &str = "orders";
 pub const TIERED: [(&str, &str); 2] = [("remote.storage.enable", "true"), ("local.retention.ms", "1000")];
 /// Time in which the cluster has to do what is expected of it.
-const BOUND: Duration = Duration::from_secs(45);
+pub const BOUND: Duration = Duration::from_secs(45);
 pub const PACE: Duration = Duration::from_millis(250);
 
 /// Rare states, and the log lines that show them.
@@ -51,7 +54,7 @@ const STATES: [(&str, &str); 17] = [
     ("SawNoLeader", "partitions have no leader"),
 ];
 
-const DAMAGED: &str = "records are damaged";
+pub const DAMAGED: &str = "records are damaged";
 /// Log lines that no fault of this test justifies, apart from [`DAMAGED`] on the nodes in [`Life::damaged`].
 const FORBIDDEN: [&str; 6] = [
     "panic",
@@ -83,10 +86,12 @@ pub fn all_events() -> impl Iterator<Item = String> {
         "Burst",
         "CheckQuorum",
         "CheckFailover",
+        "CheckResidents",
         "CheckUnready",
         "CheckAlerts",
         "AsPrinted",
         "Damage",
+        "MetadataDamage",
         "RefusedStart",
         "StandIn",
         "MistakenDeletion",
@@ -97,7 +102,10 @@ pub fn all_events() -> impl Iterator<Item = String> {
         "Recover",
     ];
     let named = others.into_iter().chain(STATES.map(|(name, _)| name)).map(str::to_owned);
-    named.chain(ACTIONS.map(|action| format!("{action:?}"))).chain(fault_names())
+    named
+        .chain(ACTIONS.map(|action| format!("{action:?}")))
+        .chain(REMEDIES.map(|remedy| format!("{remedy:?}")))
+        .chain(fault_names())
 }
 
 /// Repeats a check until it passes, for at most [`BOUND`].
@@ -123,6 +131,7 @@ pub struct Life {
     pub damaged: BTreeSet<i32>,
     /// Series on which the alerts were last evaluated.
     pub scraped: Scrape,
+    pub residents: Residents,
     /// Options that all nodes keep for life.
     options: Vec<String>,
 }
@@ -206,7 +215,7 @@ impl Life {
         }
     }
 
-    fn complete_writes(&mut self, cluster: &mut Cluster) {
+    pub fn complete_writes(&mut self, cluster: &mut Cluster) {
         let id = self.brokers(cluster)[0];
         within(cluster, "writes to a healthy cluster", |cluster| {
             self.model.write(&mut cluster.routes(), cluster.node(id).host())
@@ -232,10 +241,15 @@ impl Life {
             has_moved: false,
             damaged: BTreeSet::new(),
             scraped: Scrape::default(),
+            residents: Residents::default(),
             options,
             setup,
         };
         life.set_options(&mut cluster);
+        // A release that is itself under test gets no excuse.
+        if release.is_some_and(|release| release.canonicalize().ok() != binary().canonicalize().ok()) {
+            cluster.excuses.begin(Excuse::EarlierRelease);
+        }
         for id in (1..=MACHINES).filter(|_| life.setup.delays) {
             cluster.set_condition(id, Condition::Delays, life.random.below(u64::MAX).cast_signed());
         }
@@ -259,6 +273,7 @@ impl Life {
             if life.setup.tiering { &TIERED } else { &[] },
         );
         life.create_archive(&cluster);
+        life.residents = Residents::start(&cluster);
         (life, cluster)
     }
 
@@ -279,6 +294,7 @@ impl Life {
         &mut self,
         cluster: &mut Cluster,
         progress: &Progress<'_>,
+        transactions: &transactions::Progress<'_>,
         seed: u64,
         steps: &[u64],
     ) -> Option<u64> {
@@ -302,11 +318,13 @@ impl Life {
         for number in steps {
             note("Step", number);
             self.random = random(*number);
-            self.step(cluster);
+            self.step(cluster, transactions);
             progress.await_batches(cluster, 1);
+            self.residents.await_writes(cluster);
             backed_up = has_backups.then(|| self.back_up(cluster, progress));
         }
         self.random = at_the_end;
+        self.residents.stop();
         backed_up
     }
 }
@@ -340,15 +358,16 @@ pub fn live(seed: u64, steps: &[u64], release: Option<PathBuf>) {
     let work = Work {
         routes: cluster.routes(),
         resends: true,
-        freezes: true,
+        excuses: cluster.excuses.clone(),
+        timeout: TRANSACTION_TIMEOUT,
         has_kafka: false,
         pace: 3 * PACE,
         seed,
     };
     let (mut backed_up, mut records) = (None, 0);
-    let counts = under_transactions(work, |_, _| {
+    let counts = under_transactions(work, |transactions, _| {
         let summary = under_load(cluster, &load, |cluster, progress| {
-            backed_up = life.grow_old(cluster, progress, seed, steps);
+            backed_up = life.grow_old(cluster, progress, transactions, seed, steps);
         });
         records = summary.records;
     });

@@ -1,4 +1,5 @@
-//! Steps in which one node of a healthy cluster fails halfway: it has a twin, or its disk is hung, damaged, old or missing.
+//! Steps in which a healthy cluster fails halfway: a node has a twin, a disk is hung, failed, full, damaged, old or missing, or
+//! coordinators lose their state.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
@@ -11,11 +12,13 @@ use integration::cluster::client::Routes;
 use integration::cluster::fault::Fault;
 use integration::cluster::{Cluster, Voters};
 use integration::committed::read_from;
+use integration::transactions::Progress;
 
 use super::client::file;
-use super::health::{await_controller, page};
-use super::life::{Life, ORDERS, PACE, note, within};
+use super::health::{await_controller, page, write_metadata};
+use super::life::{DAMAGED, Life, ORDERS, PACE, note, within};
 use super::model::{ARCHIVE, Checked, ensure};
+use super::residents::VISITS;
 
 #[derive(Clone, Copy, Debug)]
 pub enum Mishap {
@@ -24,14 +27,25 @@ pub enum Mishap {
     FlippedBit,
     RolledBackVolume,
     MissingVolume,
+    FailedStore,
+    FullDisks,
+    MovedCoordinators,
 }
 
-pub const MISHAPS: [Mishap; 5] = [
+/// Those that have several variants, or that must hit a request in flight, are listed twice.
+pub const MISHAPS: [Mishap; 12] = [
     Mishap::HungController,
     Mishap::ReplacedNodeReturns,
     Mishap::FlippedBit,
+    Mishap::FlippedBit,
     Mishap::RolledBackVolume,
     Mishap::MissingVolume,
+    Mishap::FailedStore,
+    Mishap::FailedStore,
+    Mishap::FullDisks,
+    Mishap::FullDisks,
+    Mishap::MovedCoordinators,
+    Mishap::MovedCoordinators,
 ];
 
 /// With these, the first fetch of a follower outlasts the step, as if it had much to copy.
@@ -41,8 +55,15 @@ const SLOW_COPY: [&str; 4] = [
     "--override=replica.lag.time.max.ms=600000",
     "--override=replica.socket.timeout.ms=600000",
 ];
+/// With these, a new node needs the newest records of the metadata log, as no snapshot has them.
+const RARE_SNAPSHOTS: [&str; 2] = [
+    "--override=metadata.log.max.snapshot.interval.ms=86400000",
+    "--override=metadata.log.max.record.bytes.between.snapshots=1000000000",
+];
 /// Time after which the operator stops a node that neither serves nor exits.
 const START_TIME: Duration = Duration::from_secs(12);
+/// Longest time for which a node keeps a new record in memory, with a margin.
+const CACHED_MS: u64 = 32_000;
 
 /// Partitions of a topic that have a replica on this node, and whether that is in sync.
 fn replicas_on(routes: &Routes, topic: &str, id: i32) -> Checked<Vec<(i32, bool)>> {
@@ -59,14 +80,14 @@ fn read(cluster: &Cluster, id: i32, topic: &str, index: i32, offset: i64) -> Che
     Ok(read_from(replica, topic, index, offset)?.records.len())
 }
 
-/// Flips a bit in each copy of a large value. Returns their number.
-fn flip(store: &Path, value: u64, bit: u64) -> Checked<usize> {
-    let (text, mut copies) = (format!("{value} "), 0);
+/// Flips a bit in each copy of a text in the blob files. Returns their number.
+fn flip(store: &Path, text: &str, bit: u64) -> Checked<usize> {
+    let mut copies = 0;
     for entry in fs::read_dir(store)? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "blob") {
             // After a burst, the files are too large for a search by unoptimized code.
-            let found = Command::new("grep").env("LC_ALL", "C").args(["-Fabo", &text]).arg(&path).output()?;
+            let found = Command::new("grep").env("LC_ALL", "C").args(["-Fabo", text]).arg(&path).output()?;
             for line in String::from_utf8(found.stdout)?.lines() {
                 let at = line.split_once(':').ok_or("no offset")?.0.parse()?;
                 File::options()
@@ -89,33 +110,69 @@ fn copy_over(from: &Path, to: &Path) {
 
 impl Life {
     /// Returns false if this cluster cannot survive any of this life's mishaps.
-    pub fn suffer_mishap(&mut self, cluster: &mut Cluster) -> bool {
+    pub fn suffer_mishap(&mut self, cluster: &mut Cluster, transactions: &Progress<'_>) -> bool {
         let id = self.random.pick(self.brokers(cluster));
         let is_possible = |mishap: &Mishap| match mishap {
+            Mishap::FullDisks => true,
+            _ if self.replicas == 1 => false,
             Mishap::ReplacedNodeReturns => self.may_move(cluster, id),
             Mishap::HungController => self.controllers(cluster).len() > 2,
-            Mishap::FlippedBit => true,
+            Mishap::FlippedBit | Mishap::MovedCoordinators => true,
+            // It may hit any broker.
+            Mishap::FailedStore => {
+                self.brokers(cluster).iter().all(|id| self.has_quorum_without(cluster, *id))
+            }
             Mishap::RolledBackVolume | Mishap::MissingVolume => self.has_quorum_without(cluster, id),
         };
         let mut possible = Vec::from_iter(MISHAPS.into_iter().filter(is_possible));
-        possible.retain(|mishap| self.replicas > 1 && self.setup.faults.contains(&format!("{mishap:?}")));
+        possible.retain(|mishap| self.setup.faults.contains(&format!("{mishap:?}")));
         let Some(mishap) = self.random.choose(possible) else { return false };
         self.await_health(cluster);
-        let id = if matches!(mishap, Mishap::HungController) { await_controller(cluster) } else { id };
+        let id = match mishap {
+            Mishap::HungController => await_controller(cluster),
+            Mishap::FailedStore => self.await_host_of_resident(cluster),
+            Mishap::ReplacedNodeReturns
+            | Mishap::FlippedBit
+            | Mishap::RolledBackVolume
+            | Mishap::MissingVolume
+            | Mishap::FullDisks
+            | Mishap::MovedCoordinators => id,
+        };
         note(format!("{mishap:?}"), format!("node {id}"));
         match mishap {
-            Mishap::HungController => {
-                Fault::Hung.begin(cluster, &[id]);
-                self.check_during(cluster, &[(Fault::Hung, id)]);
-                Fault::Hung.end(cluster, id);
-            }
+            Mishap::HungController => self.fail_over(cluster, Fault::Hung, id),
+            Mishap::FailedStore => self.fail_over(cluster, Fault::OverQuota, id),
+            Mishap::FullDisks => self.fill_disks(cluster, id),
+            Mishap::MovedCoordinators => self.move_coordinators(cluster, transactions),
             Mishap::ReplacedNodeReturns => self.replace_paused_node(cluster, id),
-            Mishap::FlippedBit => self.flip_bit(cluster, id),
+            Mishap::FlippedBit => {
+                if self.random.one_in(2) && self.controllers(cluster).len() > 2 {
+                    self.flip_metadata_bit(cluster);
+                } else {
+                    self.flip_bit(cluster, id);
+                }
+            }
             Mishap::RolledBackVolume => self.roll_back(cluster, id),
             Mishap::MissingVolume => self.start_without_volume(cluster, id),
         }
         self.settle(cluster);
         true
+    }
+
+    /// Returns a broker to which a resident is connected.
+    fn await_host_of_resident(&mut self, cluster: &mut Cluster) -> i32 {
+        self.residents.await_writes(cluster);
+        let partitions = within(cluster, VISITS, |cluster| {
+            Ok(cluster.routes().partitions(VISITS).ok_or("no metadata")?)
+        });
+        self.random.pick(partitions).leader
+    }
+
+    /// The fault lasts until other nodes have taken the node's roles and clients.
+    fn fail_over(&mut self, cluster: &mut Cluster, fault: Fault, id: i32) {
+        fault.begin(cluster, &[id]);
+        self.check_during(cluster, &[(fault, id)]);
+        fault.end(cluster, id);
     }
 
     fn routes_around(&self, cluster: &Cluster, id: i32) -> Routes {
@@ -186,7 +243,7 @@ impl Life {
             .values
             .shuffled(records)
             .into_iter()
-            .find(|(.., value)| flip(&store, *value, bit).expect("a store") > 0);
+            .find(|(.., value)| flip(&store, &format!("{value} "), bit).expect("a store") > 0);
         cluster.launch(id);
         if let Some((topic, index, offset, _)) = flipped {
             note("Damage", format!("offset {offset} of {topic}-{index}"));
@@ -204,6 +261,49 @@ impl Life {
                 repaired
             });
         }
+    }
+
+    /// A new node meets a damaged record in the metadata log of the active controller. It must get the metadata all the same.
+    fn flip_metadata_bit(&mut self, cluster: &mut Cluster) {
+        cluster.nodes.iter_mut().for_each(|node| node.options.extend(RARE_SNAPSHOTS.map(str::to_owned)));
+        self.restart_all(cluster);
+
+        // The list is long enough for a blob file.
+        let mark = format!("{:09}:", self.random.below(1_000_000_000));
+        let others = Vec::from_iter((100_000..100_200).map(|partition| format!("{partition}:1000")));
+        let list = format!("{},1{mark}1000", others.join(","));
+        let broker = self.brokers(cluster)[0];
+        for list in [&*list, ""] {
+            within(cluster, "a metadata change", |cluster| {
+                write_metadata(cluster, broker, "leader.replication.throttled.replicas", list)
+            });
+        }
+
+        // Then the record is only in a file.
+        self.write_for(cluster, &[], CACHED_MS);
+        self.await_health(cluster);
+        let id = await_controller(cluster);
+        let store = cluster.node(id).data().join("store");
+        let reports = cluster.node(id).log_text().matches(DAMAGED).count();
+        if within(cluster, "a search of the store", |_| flip(&store, &format!("1{mark}"), 0)) > 0 {
+            note("MetadataDamage", format!("on node {id}"));
+            self.damaged.insert(id);
+        }
+
+        let replaced = self.random.pick(self.controllers(cluster).into_iter().filter(|other| *other != id));
+        note("ReplaceDisk", format!("node {replaced}"));
+        self.model.lose_disk(cluster, replaced);
+        cluster.kill9(replaced);
+        cluster.replace_disk(replaced);
+        self.join(cluster, replaced);
+        self.await_health(cluster);
+
+        // After an election nobody may have read the record, and the node would rightly refuse its next start.
+        if cluster.node(id).log_text().matches(DAMAGED).count() == reports {
+            within(cluster, "a search of the store", |_| flip(&store, &format!("0{mark}"), 0));
+        }
+        self.set_options(cluster);
+        self.restart_all(cluster);
     }
 
     /// Ends the writes to topics with one replica for this step. They must keep what they have.

@@ -2,12 +2,14 @@
 //!
 //! A seed chooses a [`setup`] and a number of [`step`]s. In each, the [`operator`] works while faults are active, and then
 //! the cluster must become [`health`]y and agree with the [`model`]. Some steps are a [`mishap`] instead. [`monitoring`]
-//! must tell the truth throughout. A life may end in a [`disaster`].
+//! must tell the truth throughout, and no fault may strand the [`residents`]. A life may end in a [`disaster`].
 //!
 //! Each life runs in a process of its own, in network, mount and PID namespaces. docs/internals/development.md has the variables.
 
 mod client;
+mod coordinators;
 mod disaster;
+mod full_disks;
 mod health;
 mod life;
 mod mishap;
@@ -15,6 +17,7 @@ mod model;
 mod monitoring;
 mod operator;
 mod records;
+mod residents;
 mod setup;
 mod step;
 
@@ -32,8 +35,8 @@ use integration::report;
 use setup::Setup;
 
 const STEPS: u64 = 15;
-/// The life that CI runs, in about two minutes. Three of its steps are different mishaps.
-const CI_SEED: u64 = 11_681;
+/// The life that CI runs, in about two minutes. Three of its steps are full disks, moved coordinators and a failed store.
+const CI_SEED: u64 = 63_364;
 const CI_STEPS: u64 = 6;
 /// Total duration of lives from which everything has to occur.
 const LONG: Duration = Duration::from_secs(3 * 3600);

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
-use std::io;
 use std::time::{SystemTime, UNIX_EPOCH};
+use std::{fs, io};
 
 use bytes::{Bytes, BytesMut};
 use integration::chance::Random;
 use integration::cluster::Cluster;
 use integration::cluster::client::{Routes, commit, committed, name};
 use integration::committed::{log_start, read_from};
-use integration::wire::Connection;
+use integration::wire::{Connection, assert_retriable};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
@@ -19,7 +19,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType};
 use serde_json::{Value, json};
 
-use super::client::{REGISTRY_PORT, Security, http, log_in, text};
+use super::client::{REGISTRY_PORT, Security, file, http, log_in, text};
 use super::life::ORDERS;
 use super::records::{Entry, LARGE, Records};
 
@@ -56,6 +56,27 @@ impl Topic {
 
     pub fn expires(&self) -> bool {
         self.config.get(RETENTION).is_some_and(|value| value == SHORT_RETENTION)
+    }
+
+    /// Sets a key that may let retention delete any of the present records. Returns the command.
+    pub fn change_retention(&mut self, name: &str, key: &'static str, value: &str) -> String {
+        self.config.insert(key, value.to_owned());
+        self.partitions.iter_mut().for_each(|records| records.kept_from = i64::MAX);
+        self.is_changing = true;
+        format!("configs --alter --entity-type topics --entity-name {name} --add-config {key}={value}")
+    }
+
+    /// Deletes the records of the first partition below an offset. Returns the command.
+    pub fn delete_records(&mut self, name: &str, offset: i64) -> String {
+        let records = &mut self.partitions[0];
+        records.deleted_to = records.deleted_to.max(offset);
+        records.kept_from = records.kept_from.max(records.deleted_to);
+        self.is_changing = true;
+
+        let partition = json!({"topic": name, "partition": 0, "offset": records.deleted_to});
+        let offsets = json!({"version": 1, "partitions": [partition]});
+        fs::write(file(&format!("{name}.json")), offsets.to_string()).expect("a file");
+        format!("delete-records --offset-json-file {name}.json")
     }
 }
 
@@ -306,14 +327,18 @@ pub fn request(topic: &str, index: i32, batch: Bytes) -> ProduceRequest {
     ProduceRequest::default().with_acks(-1).with_timeout_ms(4_000).with_topic_data(vec![topic])
 }
 
-/// Returns the base offset.
-pub fn produce(leader: &mut Connection, request: &ProduceRequest) -> io::Result<i64> {
+/// Returns the base offset, or the error code.
+pub fn try_produce(leader: &mut Connection, request: &ProduceRequest) -> io::Result<Result<i64, i16>> {
     let answer = leader.call(12, request)?.responses.remove(0).partition_responses.remove(0);
-    if answer.error_code == 0 {
-        Ok(answer.base_offset)
-    } else {
-        Err(io::Error::other(format!("error {}", answer.error_code)))
-    }
+    Ok(if answer.error_code == 0 { Ok(answer.base_offset) } else { Err(answer.error_code) })
+}
+
+/// Returns the base offset. A fatal error ends the life.
+pub fn produce(leader: &mut Connection, request: &ProduceRequest) -> io::Result<i64> {
+    try_produce(leader, request)?.map_err(|code| {
+        assert_retriable("Produce", code);
+        io::Error::other(format!("error {code}"))
+    })
 }
 
 /// Writes a record in a transaction that nobody ends. It must time out, and never be visible.
@@ -324,6 +349,8 @@ pub fn abandon(routes: &mut Routes, topic: &str) -> Checked {
     let producer = routes.open(&routes.coordinator_address(topic, 1)?)?.call(5, &init)?;
     ensure(producer.error_code == 0, || format!("InitProducerId: error {}", producer.error_code))?;
     let batch = batch(&[(0, Some(1))], 0, Some((producer.producer_id.0, producer.producer_epoch)));
-    produce(&mut routes.leader(topic, 0)?, &request(topic, 0, batch).with_transactional_id(id))?;
-    Ok(())
+    // The transaction may time out already, which justifies a fatal error.
+    let result =
+        try_produce(&mut routes.leader(topic, 0)?, &request(topic, 0, batch).with_transactional_id(id))?;
+    ensure(result.is_ok(), || format!("Produce: {result:?}"))
 }

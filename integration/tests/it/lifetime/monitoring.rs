@@ -115,7 +115,7 @@ pub fn alert_of(fault: Fault, id: i32, is_broker: bool) -> Option<String> {
         Fault::Killed | Fault::Stopped | Fault::Frozen | Fault::PowerCut => Some(alert_on("KlammDown", id)),
         Fault::Mute | Fault::Deaf | Fault::Isolated => Some(any),
         // A controller may have nothing to write.
-        Fault::Full | Fault::Hung | Fault::Detached => is_broker.then_some(any),
+        Fault::Full | Fault::OverQuota | Fault::Hung | Fault::Detached => is_broker.then_some(any),
         Fault::OneWay(_)
         | Fault::TwoWay(_)
         | Fault::NoDescriptors

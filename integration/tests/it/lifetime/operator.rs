@@ -1,12 +1,11 @@
 //! What operators and their applications do, with the commands of the manual. The model changes at once; the commands are
 //! repeated until the cluster has followed.
 
-use std::{fs, thread};
+use std::thread;
 
 use integration::cluster::{Cluster, Voters};
-use serde_json::json;
 
-use super::client::{Security, file, insist};
+use super::client::{Security, insist};
 use super::health::write_metadata;
 use super::life::{Life, ORDERS, TIERED, note, within};
 use super::model::{ARCHIVE, PREFIX, RETENTION, SHORT_RETENTION, Topic, User, abandon};
@@ -244,25 +243,14 @@ impl Life {
     fn change_retention(&mut self) -> Option<String> {
         let (name, topic) = self.choose_topic(|topic| !topic.is_compacted())?;
         let value = if topic.expires() { "-1" } else { SHORT_RETENTION };
-        topic.config.insert(RETENTION, value.to_owned());
-        topic.partitions.iter_mut().for_each(|records| records.kept_from = i64::MAX);
-        topic.is_changing = true;
-        Some(format!(
-            "configs --alter --entity-type topics --entity-name {name} --add-config {RETENTION}={value}"
-        ))
+        Some(topic.change_retention(&name, RETENTION, value))
     }
 
     fn delete_records(&mut self) -> Option<String> {
         let kept = self.random.pick([0, 1, 7]);
         let (name, topic) = self.choose_topic(|topic| !topic.is_compacted() && !topic.is_lost)?;
-        let records = &mut topic.partitions[0];
-        let offset = records.deleted_to.max(records.end() - kept);
-        (records.deleted_to, records.kept_from, topic.is_changing) =
-            (offset, records.kept_from.max(offset), true);
-        let offsets =
-            json!({"version": 1, "partitions": [{"topic": name, "partition": 0, "offset": offset}]});
-        fs::write(file(&format!("{name}.json")), offsets.to_string()).expect("a file");
-        Some(format!("delete-records --offset-json-file {name}.json"))
+        let offset = topic.partitions[0].end() - kept;
+        Some(topic.delete_records(&name, offset))
     }
 
     fn change_default(&mut self, broker_key: &str, topic_key: &'static str, value: String) -> String {
@@ -357,7 +345,7 @@ impl Life {
         }
     }
 
-    fn restart_all(&self, cluster: &mut Cluster) {
+    pub fn restart_all(&self, cluster: &mut Cluster) {
         cluster.terminate_all();
         self.members.iter().for_each(|id| cluster.launch(*id));
         self.await_health(cluster);
@@ -372,6 +360,7 @@ impl Life {
         } else {
             self.restart_all(cluster);
         }
+        cluster.excuses.end_earlier_release();
         self.settle(cluster);
     }
 

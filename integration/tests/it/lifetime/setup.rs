@@ -1,5 +1,7 @@
 //! The cluster that a seed stands for.
 
+use std::time::Duration;
+
 use integration::chance::Random;
 use integration::cluster::{Disks, Kind, Layout, Voters};
 
@@ -10,6 +12,8 @@ pub const COMBINED: &str = "broker,controller";
 pub const MIN_ISR: &str = "min.insync.replicas";
 /// Machines, of which those without a node can join.
 pub const MACHINES: i32 = 5;
+/// Longer than any fault and any difference between clocks, so that no transaction of the load times out.
+pub const TRANSACTION_TIMEOUT: Duration = Duration::from_hours(24);
 
 /// Intervals and thresholds, which age a cluster by hours or days per second.
 const AGING: [(&str, &[&str]); 21] = [
@@ -138,6 +142,7 @@ impl Setup {
             .with("transaction.state.log.min.isr", &replicas.min(2).to_string())
             .with("transactional.id.expiration.ms", expiry)
             .with("producer.id.expiration.ms", expiry)
+            .with("transaction.max.timeout.ms", &TRANSACTION_TIMEOUT.as_millis().to_string())
             .with("klamm.backup.allow.anonymous", &(self.security == Security::None).to_string())
             .with("log.message.timestamp.after.max.ms", "86400000")
             .with("rlmm.config.remote.log.metadata.topic.num.partitions", "2")

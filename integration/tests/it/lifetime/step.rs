@@ -9,6 +9,7 @@ use integration::chance::Random;
 use integration::cluster::Cluster;
 use integration::cluster::fault::Fault;
 use integration::faults::Condition;
+use integration::transactions::Progress;
 
 use super::client::insist;
 use super::health::await_controller;
@@ -26,7 +27,7 @@ const OUTAGES: [Fault; 3] = [Fault::Stopped, Fault::Killed, Fault::PowerCut];
 fn faults(other: i32, random: &mut Random) -> Vec<Fault> {
     [
         Fault::basic(other, random),
-        vec![Fault::Slow, Fault::Slow, Fault::Detached, Fault::Detached],
+        vec![Fault::Slow, Fault::Slow, Fault::Detached, Fault::Detached, Fault::OverQuota, Fault::OverQuota],
         vec![Fault::Hung; 4],
         OUTAGES.repeat(6),
     ]
@@ -58,10 +59,10 @@ impl Trouble {
 }
 
 impl Life {
-    pub fn step(&mut self, cluster: &mut Cluster) {
+    pub fn step(&mut self, cluster: &mut Cluster, transactions: &Progress<'_>) {
         let is_mishap = |name: &String| MISHAPS.iter().any(|mishap| format!("{mishap:?}") == *name);
-        let wants_mishap = self.random.one_in(3) || self.setup.faults.iter().all(is_mishap);
-        if !(wants_mishap && self.suffer_mishap(cluster)) {
+        let wants_mishap = self.random.one_in(2) || self.setup.faults.iter().all(is_mishap);
+        if !(wants_mishap && self.suffer_mishap(cluster, transactions)) {
             self.work_in_trouble(cluster);
         }
     }

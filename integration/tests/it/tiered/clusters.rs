@@ -82,7 +82,8 @@ fn a_cluster_survives_the_loss_of_one_disk_and_is_restored_after_the_loss_of_all
     let work = Work {
         routes: cluster.routes(),
         resends: true,
-        freezes: false,
+        excuses: cluster.excuses.clone(),
+        timeout: transactions::TIMEOUT,
         has_kafka: false,
         pace,
         seed: transactions::seed(),
