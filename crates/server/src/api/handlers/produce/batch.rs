@@ -22,7 +22,7 @@ use klamm_log::{
 use klamm_metadata::TopicImage;
 use klamm_protocol::batch::BatchView;
 use klamm_protocol::compression::Compression;
-use klamm_security::acl::Operation;
+use klamm_security::acl::{CLUSTER, Operation, ResourceType};
 use klamm_storage::Admitted;
 
 /// Client id of admin clients. Only these may write to internal topics.
@@ -106,7 +106,7 @@ impl<'a> Writer<'a> {
         let is_in_process = context.connection.is_in_process() && !context.connection.is_impersonating();
         let is_own_node = is_in_process
             || (context.client_id() == klamm_remote::CLIENT_ID
-                && context.check_cluster(Operation::ClusterAction).is_ok());
+                && context.may_silently(Operation::ClusterAction, ResourceType::Cluster, CLUSTER));
         let is_dated = [OWN_CLIENT_ID, DATED_CLIENT_ID].contains(&context.client_id());
         let supports = Supports::of(version, ABORTABLE_FROM, EPOCH_BUMP_FROM);
         Self {
