@@ -28,6 +28,20 @@ fn has(shown: &str, texts: &[&str]) {
 }
 
 #[test]
+fn a_dedicated_controller_without_an_authorizer_is_named() {
+    let layout = Layout { roles: vec!["controller"], ..Layout::one(Kind::Klamm) };
+    let mut cluster = Cluster::prepare(layout.with_extra_nodes(1, Kind::Klamm, "broker"));
+    cluster.node_mut(2).options =
+        ["--allow=*: all", "--override=super.users=User:ANONYMOUS"].map(str::to_owned).into();
+    cluster.launch_all(2);
+
+    cluster.until("doctor's warning", |cluster| {
+        let output = Command::new(binary()).args(["doctor", &cluster.node(2).address()]).output().ok()?;
+        String::from_utf8_lossy(&output.stdout).contains("Controller 1 has no authorizer").then_some(())
+    });
+}
+
+#[test]
 fn advertised_addresses_are_followed() {
     let good = Klamm::spawn(&[]);
     has(&doctor(&[good.bootstrap()], 0), &["All is well"]);

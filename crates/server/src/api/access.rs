@@ -30,6 +30,11 @@ impl Context {
         self.access().is_some()
     }
 
+    /// True if ACLs apply to the request, and not in a dry run.
+    pub(super) fn enforces_acls(&self) -> bool {
+        self.access().is_some_and(|access| !access.is_dry_run())
+    }
+
     /// False while the ACLs that decide about the client are not loaded.
     pub(super) fn can_be_authorized(&self) -> bool {
         self.connection.is_internal() || self.broker.can_authorize(self.connection.principal())
@@ -193,7 +198,7 @@ impl Context {
 
     /// True if the client may perform the operation on some resource of the type.
     pub(super) fn may_on_any(&self, operation: Operation, kind: ResourceType) -> bool {
-        if self.access().is_none_or(|access| access.is_dry_run()) {
+        if !self.enforces_acls() {
             return true;
         }
         if kind == ResourceType::Cluster {

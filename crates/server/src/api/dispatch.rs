@@ -126,7 +126,7 @@ fn serve(request: Request, context: Context) -> Result<Running, Disconnect> {
             }
             _ => false,
         };
-        if !is_own {
+        if !is_own && forward::is_authorized(&context, request.api) {
             return Ok(forward::start(request, context, serve));
         }
     }

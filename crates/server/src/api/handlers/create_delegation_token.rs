@@ -6,6 +6,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::api::context::{Context, Disconnect};
 use crate::api::delegation_tokens::{secret, settings};
+use crate::api::forward;
 use crate::api::outcome::text;
 use klamm_base::error::ErrorCode;
 use klamm_metadata::controller::tokens::{self, NewToken};
@@ -29,6 +30,12 @@ pub(in crate::api) async fn handle(
         _ => requester.clone(),
     };
     let owner = named(&request.owner_principal_type, &request.owner_principal_name);
+    let is_allowed = owner == requester
+        || context.may_silently(Operation::CreateTokens, ResourceType::User, owner.as_str());
+    if is_allowed && let Some(response) = forward::call(context, &request, version).await? {
+        return Ok(response);
+    }
+
     let response = CreateDelegationTokenResponse::default()
         .with_principal_type(text(owner.kind()))
         .with_principal_name(text(owner.name()));

@@ -9,7 +9,7 @@ use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicR
 use crate::api::context::{Context, Disconnect};
 use crate::api::outcome::{code_and_message, text};
 use crate::api::schemas::topic::check_growth;
-use crate::api::throttle;
+use crate::api::{forward, throttle};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_metadata::Metadata;
 use klamm_metadata::command::{NewPartitions, PartitionQuota};
@@ -31,8 +31,13 @@ pub(in crate::api) async fn handle(
         refused.extend(allowed.is_err().then(|| answer(&topic.name, &allowed)));
         allowed.is_ok()
     });
-    let quota = throttle::partition_quota(context, version >= STRICT_SINCE);
-    let mut response = create(&context.broker.metadata, request, quota).await;
+
+    let mut response = if let Some(response) = forward::call(context, &request, version).await? {
+        response
+    } else {
+        let quota = throttle::partition_quota(context, version >= STRICT_SINCE);
+        create(&context.broker.metadata, request, quota).await
+    };
     response.results.extend(refused);
     Ok(response)
 }

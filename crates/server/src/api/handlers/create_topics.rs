@@ -11,7 +11,7 @@ use kafka_protocol::messages::create_topics_response::{CreatableTopicConfigs, Cr
 
 use crate::api::context::{Context, Disconnect};
 use crate::api::outcome::{code_and_message, text};
-use crate::api::throttle;
+use crate::api::{forward, throttle};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::CLUSTER_METADATA_TOPIC;
 use klamm_config::describe;
@@ -37,8 +37,13 @@ pub(in crate::api) async fn handle(
             allowed.is_ok()
         });
     }
-    let quota = throttle::partition_quota(context, version >= STRICT_SINCE);
-    let mut response = create(&context.broker.metadata, request, quota).await;
+
+    let mut response = if let Some(response) = forward::call(context, &request, version).await? {
+        response
+    } else {
+        let quota = throttle::partition_quota(context, version >= STRICT_SINCE);
+        create(&context.broker.metadata, request, quota).await
+    };
     for topic in response.topics.iter_mut().filter(|topic| topic.error_code == 0) {
         if !context.may_see(Operation::DescribeConfigs, ResourceType::Topic, &topic.name) {
             topic.topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();

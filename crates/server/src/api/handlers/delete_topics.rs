@@ -11,12 +11,12 @@ use uuid::Uuid;
 use crate::api::context::{Context, Disconnect};
 use crate::api::outcome::{code_and_full_message, text};
 use crate::api::schemas::topic::check_deletion;
-use crate::api::throttle;
+use crate::api::{forward, throttle};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_metadata::command::PartitionQuota;
 use klamm_metadata::{Image, Metadata};
 use klamm_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
-use klamm_security::acl::Operation;
+use klamm_security::acl::{Operation, ResourceType};
 
 /// First version with an error code for disabled deletion.
 const DISABLED_SINCE: i16 = 3;
@@ -28,9 +28,61 @@ const STRICT_SINCE: i16 = 5;
 
 pub(in crate::api) async fn handle(
     context: &Context,
-    request: DeleteTopicsRequest,
+    mut request: DeleteTopicsRequest,
     version: i16,
 ) -> Result<DeleteTopicsResponse, Disconnect> {
+    if !forward::is_needed(context) {
+        return Ok(delete_here(context, request, version).await);
+    }
+
+    let refused = remove_denied(context, &mut request);
+    let mut response = match forward::call(context, &request, version).await? {
+        Some(response) => response,
+        None => delete_here(context, request, version).await,
+    };
+    response.responses.extend(refused.into_iter().map(answer));
+    Ok(response)
+}
+
+/// Takes the topics that the client may not delete out of a request for the controller.
+fn remove_denied(context: &Context, request: &mut DeleteTopicsRequest) -> Vec<RequestedTopic> {
+    let mut refused = Vec::new();
+    if context.holds_on_cluster(Operation::Delete) {
+        return refused;
+    }
+
+    let image = context.broker.metadata.image();
+    let mut is_allowed = |name: Option<&str>, id: Uuid| {
+        let Err(code) = check_forwarded(context, &image, name, id) else { return true };
+        refused.push(RequestedTopic { name: name.map(str::to_owned), id, result: Err(code.into()) });
+        false
+    };
+    request.topic_names.retain(|name| is_allowed(Some(name.as_str()), Uuid::nil()));
+    request.topics.retain(|topic| is_allowed(topic.name.as_ref().map(|name| name.as_str()), topic.topic_id));
+    refused
+}
+
+/// The controller may know a topic that is not in this broker's image yet.
+fn check_forwarded(context: &Context, image: &Image, name: Option<&str>, id: Uuid) -> Result<(), ErrorCode> {
+    match name {
+        Some(name) => {
+            context.check_topic(Operation::Describe, name)?;
+            let is_unknown = image.topics.get(name).is_none();
+            if is_unknown && !context.may_silently(Operation::Delete, ResourceType::Topic, name) {
+                return Err(ErrorCode::UnknownTopicOrPartition);
+            }
+            context.check_topic(Operation::Delete, name)
+        }
+        // The controller rejects an entry that names no topic.
+        None if id.is_nil() => Ok(()),
+        None => {
+            let topic = image.topics.by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
+            context.check_topic(Operation::Delete, &topic.name)
+        }
+    }
+}
+
+async fn delete_here(context: &Context, request: DeleteTopicsRequest, version: i16) -> DeleteTopicsResponse {
     let quota = throttle::partition_quota(context, version >= STRICT_SINCE);
     let may_all = context.holds_on_cluster(Operation::Delete);
     let authorize = |name: Option<&str>, found: Option<&str>| match (name, found) {
@@ -47,7 +99,7 @@ pub(in crate::api) async fn handle(
         authorize(name, found)?;
         found.map_or(Ok(()), |found| check_deletion(context, found))
     };
-    Ok(delete(&context.broker.metadata, request, version, quota, &check).await)
+    delete(&context.broker.metadata, request, version, quota, &check).await
 }
 
 /// Checks whether the client may delete a topic, by its name in the request and its name in the metadata.
@@ -85,15 +137,16 @@ pub(in crate::api) async fn delete(
         };
         topics.iter_mut().for_each(|topic| topic.result = Err(code.into()));
     }
-    let answer = |topic: RequestedTopic| {
-        let (code, message) = code_and_full_message(&topic.result);
-        DeletableTopicResult::default()
-            .with_name(topic.name.map(|name| text(name).into()))
-            .with_topic_id(topic.id)
-            .with_error_code(code)
-            .with_error_message(message)
-    };
     DeleteTopicsResponse::default().with_responses(topics.into_iter().map(answer).collect())
+}
+
+fn answer(topic: RequestedTopic) -> DeletableTopicResult {
+    let (code, message) = code_and_full_message(&topic.result);
+    DeletableTopicResult::default()
+        .with_name(topic.name.map(|name| text(name).into()))
+        .with_topic_id(topic.id)
+        .with_error_code(code)
+        .with_error_message(message)
 }
 
 fn read(request: DeleteTopicsRequest, version: i16) -> Vec<RequestedTopic> {
