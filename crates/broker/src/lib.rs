@@ -30,6 +30,7 @@ use klamm_base::error::StorageError;
 use klamm_base::process::temporary::Temporary;
 use klamm_base::types::NodeId;
 use klamm_config::ConfigError;
+use klamm_metadata::granted::{self, seed::SeedPlan};
 use klamm_replication::registration::BrokerLifecycle;
 use klamm_security::caller::Caller;
 use klamm_seed as seed;
@@ -37,6 +38,7 @@ use klamm_server::api::local::OwnController;
 use klamm_server::node::BrokerHandles;
 use klamm_server::node::cluster::{lifecycle, retirement};
 use klamm_server::node::readiness::Progress;
+use klamm_server::node::security::grants;
 use klamm_storage::Store;
 
 pub use address::bootstrap_address;
@@ -96,13 +98,20 @@ impl Broker {
     /// Applies a seed file as this node's own principal.
     async fn seed(&self, file: &Path) -> Result<(), ConfigError> {
         topics::wait_for_brokers(&self.handles).await;
-        let filled = seed::fill(file, self.node.client(Caller::Node, seed::CLIENT_ID)).await;
+        let client = self.node.client(Caller::Node, seed::CLIENT_ID);
+        let mut plan = SeedPlan::default();
+        let filled = seed::fill(file, client, &mut |users, acls| {
+            plan = granted::seed::plan(&self.handles.metadata.image(), users, acls);
+        })
+        .await;
+
         let BrokerHandles { access, principal, .. } = &*self.handles;
         let is_restricted = access.as_ref().is_some_and(|access| !access.is_super_user(principal));
         let filled = filled.map_err(|failure| {
             let hint = format!("\nThe seed acts as {principal}, which is not in super.users.");
             ConfigError(format!("--seed: {failure}{}", if is_restricted { &hint } else { "" }))
         })?;
+        grants::record_seed(&self.handles, plan).await;
         klamm_base::info!(file = %file.display(), %filled, "cluster filled");
         Ok(())
     }

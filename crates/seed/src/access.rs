@@ -1,5 +1,6 @@
 //! Users and ACLs of a seed.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
@@ -13,6 +14,9 @@ use klamm_security::sasl::scram::{Hash, ITERATIONS_MIN};
 
 /// Users or ACLs in one request. A controller refuses to write more than 10,000 metadata records at once.
 const PER_REQUEST: usize = 1_000;
+
+/// Gets the file's users and ACLs just before they are written, and removes those to skip.
+pub type AccessFilter<'a> = &'a mut (dyn FnMut(&mut Vec<String>, &mut Vec<AclParts>) + Send);
 
 /// Checks that the cluster has an authorizer for the ACLs, and returns the credentials of the new users. Writes nothing.
 pub(super) async fn plan(
@@ -36,9 +40,16 @@ pub(super) async fn plan(
 
 pub(super) async fn write(
     cluster: &Cluster,
-    users: &[ScramCredentialUpsertion],
-    acls: &[AclParts],
+    contents: &Contents<'_>,
+    mut users: Vec<ScramCredentialUpsertion>,
+    filter: AccessFilter<'_>,
 ) -> Result<(), Failure> {
+    let mut names: Vec<String> = contents.users.keys().map(|user| (*user).to_owned()).collect();
+    let mut acls = contents.acls.clone();
+    filter(&mut names, &mut acls);
+    let names: BTreeSet<String> = names.into_iter().collect();
+    users.retain(|user| names.contains(user.name.as_str()));
+
     for users in users.chunks(PER_REQUEST) {
         access::alter_credentials(cluster, users.to_vec(), Vec::new()).await?;
     }

@@ -26,6 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+pub use access::AccessFilter;
 use document::Contents;
 use encoding::{AS_TYPED, Serializers};
 use klamm_base::clock::Clock;
@@ -56,33 +57,25 @@ pub struct Summary {
 /// A message with the line of the file, or the error of the broker.
 pub async fn fill_from(file: &Path, broker: &str) -> Result<String, Box<dyn std::error::Error>> {
     let config = ClientConfig::new(&BTreeMap::new(), CLIENT_ID)?;
-    Ok(fill(file, Cluster::connect(&Bootstrap::Brokers(broker.to_owned()), config)).await?)
+    Ok(fill(file, Cluster::connect(&Bootstrap::Brokers(broker.to_owned()), config), &mut |_, _| {}).await?)
 }
 
 /// Like [`fill_from`], with a client that connects once the file is read.
 pub async fn fill(
     file: &Path,
     client: impl Future<Output = Result<Arc<Cluster>, Failure>>,
+    filter: AccessFilter<'_>,
 ) -> Result<String, Failure> {
     let mut warnings = Vec::new();
-    let summary = fill_at(file, client, None, &mut warnings).await;
+    let summary = read_and_apply(file, client, None, false, filter, &mut warnings).await;
     for warning in warnings {
         klamm_base::warn!(%warning, "seed not applied as written");
     }
     Ok(summary?.text)
 }
 
-/// Like [`fill`], with the time that relative times refer to, and the warnings.
-pub async fn fill_at(
-    file: &Path,
-    client: impl Future<Output = Result<Arc<Cluster>, Failure>>,
-    now_ms: Option<TimestampMs>,
-    warnings: &mut Vec<String>,
-) -> Result<Summary, Failure> {
-    fill_with(file, client, now_ms, false, warnings).await
-}
-
-/// Like [`fill_at`]. A strict seed writes nothing while a group has a commit that is older than the records.
+/// Like [`fill`], with the time that relative times refer to, and the warnings. A strict seed writes nothing while a group
+/// has a commit that is older than the records.
 pub async fn fill_with(
     file: &Path,
     client: impl Future<Output = Result<Arc<Cluster>, Failure>>,
@@ -90,11 +83,23 @@ pub async fn fill_with(
     is_strict: bool,
     warnings: &mut Vec<String>,
 ) -> Result<Summary, Failure> {
+    read_and_apply(file, client, now_ms, is_strict, &mut |_, _| {}, warnings).await
+}
+
+async fn read_and_apply(
+    file: &Path,
+    client: impl Future<Output = Result<Arc<Cluster>, Failure>>,
+    now_ms: Option<TimestampMs>,
+    is_strict: bool,
+    filter: AccessFilter<'_>,
+    warnings: &mut Vec<String>,
+) -> Result<Summary, Failure> {
     let tree = document::read(file)?;
     let contents = document::contents(&tree, file.parent().unwrap_or_else(|| Path::new(".")))
         .map_err(Failure::Failed)?;
-    apply(&client.await?, &contents, now_ms.unwrap_or_else(|| Clock::system().now_ms()), is_strict, warnings)
-        .await
+    let cluster = client.await?;
+    let now_ms = now_ms.unwrap_or_else(|| Clock::system().now_ms());
+    apply(&cluster, &contents, now_ms, is_strict, filter, warnings).await
 }
 
 /// Checks and writes the contents of a file. Returns a summary.
@@ -103,6 +108,7 @@ async fn apply<'a>(
     contents: &'a Contents<'a>,
     now_ms: TimestampMs,
     is_strict: bool,
+    filter: AccessFilter<'_>,
     warnings: &mut Vec<String>,
 ) -> Result<Summary, Failure> {
     let users = access::plan(cluster, contents).await?;
@@ -170,7 +176,7 @@ async fn apply<'a>(
     created.extend(schemas.has_writes.then(|| SCHEMAS_TOPIC.to_owned()));
     topics::wait_for_all_brokers(cluster, &created, warnings).await;
     // ACLs are last, because the first ACL of a resource can lock this client out of it.
-    access::write(cluster, &users, &contents.acls)
+    access::write(cluster, contents, users, filter)
         .await
         .map_err(|failure| incomplete("users and acls: ", &failure))?;
     let topics = first.iter().chain(&rest).filter(|plan| plan.has_other_records && !plan.has_writes());

@@ -5,6 +5,7 @@
 //! | `<node>.<item>` | the [claim](claims) of a node whose options named the ACL at its last start |
 //! | `acl.<item>.edited.<node>` | `dropped` if they no longer do, or `added` if an edit has asked for a rollback |
 //! | `acl.<item>.ended` | `options` if a start has removed the ACL, or `api` if a request has ever deleted it |
+//! | `acl.<item>.seeded` | `true` if it has been stored while the [seed](super::seed) of a start named it |
 //! | `directory.<node>` | the id of the node's data directory, unless its registration has it |
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use super::claims::{self, Claims, Item, NAMED, PENDING, fingerprint};
 use super::declaration::Declaration;
 use super::nodes::{RollbackVote, all_agree, is_member};
 use super::plan::{Notice, Plan};
+use super::seed::SeedStatus;
 use super::{has_grants, stored_value, values_under};
 use crate::controller::acls;
 use crate::controller::topics::config_record;
@@ -73,14 +75,23 @@ struct AclHistory<'a> {
     claims: BTreeMap<NodeId, String>,
     edits: BTreeMap<NodeId, &'a str>,
     ended: Option<&'a str>,
+    is_seeded: bool,
 }
 
 impl<'a> AclHistory<'a> {
     fn of(image: &'a Image, claims: &Claims, item: &'a Item) -> Self {
-        let mut history = Self { item, claims: claims.values_of(item), edits: BTreeMap::new(), ended: None };
+        let mut history = Self {
+            item,
+            claims: claims.values_of(item),
+            edits: BTreeMap::new(),
+            ended: None,
+            is_seeded: false,
+        };
         for (key, value) in values_under(image, format!("{GRANTED}acl.{item}.")) {
             if key == "ended" {
                 history.ended = Some(value);
+            } else if key == "seeded" {
+                history.is_seeded = true;
             } else if let Some(node) = key.strip_prefix("edited.").and_then(|node| node.parse().ok()) {
                 history.edits.insert(node, value);
             }
@@ -102,9 +113,12 @@ impl<'a> AclHistory<'a> {
             && self.edits.get(&node) != Some(&DROPPED)
     }
 
-    /// True if the ACL has been stored while options named it.
+    /// True if the ACL has been stored while options or a seed named it.
     fn was_named(&self) -> bool {
-        self.ended.is_some() || !self.edits.is_empty() || self.claims.values().any(|value| value != PENDING)
+        self.is_seeded
+            || self.ended.is_some()
+            || !self.edits.is_empty()
+            || self.claims.values().any(|value| value != PENDING)
     }
 
     /// True if options have created this ACL, and not an administrator.
@@ -292,6 +306,18 @@ fn disk_history(image: &Image, declaration: &Declaration) -> DiskHistory {
         DiskHistory::Replaced
     } else {
         DiskHistory::Unknown
+    }
+}
+
+/// What the history says about an ACL in the seed of a start.
+pub(super) fn seed_status(image: &Image, claims: &Claims, acl: &Acl) -> SeedStatus {
+    let item = Item::acl(acl);
+    let history = AclHistory::of(image, claims, &item);
+    let is_stored = image.security.acls().contains(acl);
+    SeedStatus {
+        is_stored,
+        is_revoked: !is_stored && history.is_revoked(),
+        missing_key: (!history.is_seeded).then(|| format!("{GRANTED}acl.{item}.seeded")),
     }
 }
 

@@ -8,6 +8,7 @@
 //! | `upgraded.<node>` | the verifier at its first start after a release that recorded no ended credentials |
 //! | `directory.<node>` | the id of its data directory |
 //! | `removed` | `true` if a start has removed the user, and none has named it since |
+//! | `seeded` | `true` if the user has existed while the [seed](super::seed) of a start named it |
 //! | `ended` | [`History::reversible`], and the verifiers of the latest credentials that were replaced or deleted |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +22,7 @@ use uuid::Uuid;
 
 use super::claims::{Claims, Item, fingerprint};
 use super::password::Password;
+use super::seed::SeedStatus;
 use super::{HASHES, values_under};
 use crate::image::Image;
 use klamm_base::types::NodeId;
@@ -96,6 +98,7 @@ pub struct History {
     pub(super) upgraded: BTreeMap<NodeId, Verifier>,
     pub(super) directories: BTreeMap<NodeId, Uuid>,
     pub(super) is_removed: bool,
+    is_seeded: bool,
     /// Latest first.
     pub(super) ended: Vec<Verifier>,
     /// Number of these that options have ended since the last change of the API.
@@ -131,6 +134,7 @@ impl History {
             history.applied.extend(of_node("applied."));
             history.upgraded.extend(of_node("upgraded."));
             history.is_removed |= (key, value) == ("removed", "true");
+            history.is_seeded |= key == "seeded";
             if let Some(node) = key.strip_prefix("edited.").and_then(|node| node.parse().ok()) {
                 history.edited.insert(node, value.to_owned());
             }
@@ -199,6 +203,17 @@ impl History {
         let all: Vec<_> =
             ending.into_iter().chain(&self.ended).take(ENDED_MAX).map(Verifier::encode).collect();
         Some((format!("{}ended", prefix(&self.user)), format!("{reversible};{}", all.join(";"))))
+    }
+
+    /// What the history says about a user in the seed of a start.
+    pub(super) fn seed_status(&self) -> SeedStatus {
+        let is_stored = !self.credentials.is_empty();
+        let has_existed = self.is_seeded || !self.ended.is_empty();
+        SeedStatus {
+            is_stored,
+            is_revoked: !is_stored && has_existed && self.reversible == 0,
+            missing_key: (!self.is_seeded).then(|| format!("{}seeded", prefix(&self.user))),
+        }
     }
 
     /// True if options write their credentials with this salt.

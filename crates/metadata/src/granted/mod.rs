@@ -20,6 +20,7 @@ mod history;
 mod nodes;
 mod password;
 mod plan;
+pub mod seed;
 #[cfg(test)]
 mod tests;
 mod user;

@@ -74,5 +74,8 @@ fn is_node(context: &Context) -> bool {
     let principal = context.connection.principal();
     let config = context.broker.metadata.broker_config();
     let super_users = Authorizer::new(config.layers.get("super.users").unwrap_or_default(), false);
-    *principal == context.broker.principal || super_users.is_ok_and(|users| users.is_super_user(principal))
+    // Without logins, clients have the principal of the nodes. Whoever reaches the controller's listener can act as one anyway.
+    let is_peer =
+        *principal == context.broker.principal && context.connection.listener.kind.serves_controller();
+    is_peer || super_users.is_ok_and(|users| users.is_super_user(principal))
 }

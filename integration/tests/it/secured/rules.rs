@@ -2,16 +2,24 @@
 
 use std::time::Duration;
 
+use integration::cluster::{Cluster, Kind, Layout};
 use integration::wire::Connection;
 use integration::{Klamm, until};
-use kafka_protocol::messages::IncrementalAlterConfigsRequest;
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
+use kafka_protocol::messages::{
+    CreateDelegationTokenRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
+    IncrementalAlterConfigsRequest, MetadataRequest, TopicName,
+};
 use tempfile::TempDir;
 
 use super::logins::log_in;
 use super::tool;
 
 const PATIENCE: Duration = Duration::from_secs(60);
+const CLUSTER_AUTHORIZATION_FAILED: i16 = 31;
 const ADMIN: &str = "--allow=admin: all";
 const BOB: &str = "--allow=bob: read payroll, read news";
 const DRY_RUN: &str = "--override=klamm.acl.dry.run=true";
@@ -100,6 +108,110 @@ fn a_controller_without_an_authorizer_stores_the_rules_of_the_first_restarted_no
 }
 
 #[test]
+fn a_broker_applies_its_acls_to_what_it_forwards_to_a_controller_that_enforces_none() {
+    const TOKENS: &str = "--override=delegation.token.secret.key=key";
+    let rules = [ADMIN, TOKENS, "--allow=bob: create own-*, alter own-*, delete own-*, read payroll"];
+    for controller in [&[TOKENS][..], &[TOKENS, ADMIN, DRY_RUN]] {
+        let site = Site::new();
+        let first = site.start("1", controller);
+        site.join("2", &first, controller).terminate();
+        let second = site.join("2", &first, &rules);
+
+        for line in [
+            "topics --create --topic other",
+            "topics --alter --topic payroll --partitions 2",
+            "topics --delete --topic payroll",
+            "configs --alter --user admin --add-config SCRAM-SHA-512=[password=changed]",
+            "configs --alter --user admin --add-config producer_byte_rate=1",
+            "acls --add --allow-principal User:bob --operation All --cluster",
+            "metadata-quorum describe --status",
+        ] {
+            let denial = run(&second, "bob", line).expect_err(line);
+            assert!(denial.to_lowercase().contains("authoriz"), "{line}: {denial}");
+        }
+
+        let mut bob = Connection::open(second.bootstrap()).expect("a connection");
+        assert_eq!(log_in(&mut bob, "bob", "secret").expect("a login"), 0);
+        expect_partial_results(&mut bob);
+        assert_eq!(topics(&first, "admin"), "news payroll");
+        run(&second, "admin", "topics --delete --topic news").expect("a deletion");
+    }
+}
+
+/// Sends requests of which bob's rules allow a part.
+fn expect_partial_results(bob: &mut Connection) {
+    const DENIED: i16 = 29;
+    const TOKEN_DENIED: i16 = 65;
+    const TOPIC: i8 = 2;
+    let names = ["own-1", "payroll"].map(|name| TopicName(name.into()));
+
+    let new = CreatableTopic::default().with_num_partitions(1).with_replication_factor(1);
+    let topics = names.clone().map(|name| new.clone().with_name(name));
+    let created =
+        bob.call(7, &CreateTopicsRequest::default().with_topics(topics.into())).expect("a response");
+    assert_eq!(created.topics.iter().map(|topic| topic.error_code).collect::<Vec<_>>(), [0, DENIED]);
+    assert_eq!(created.topics[0].topic_config_error_code, DENIED);
+
+    let grown = CreatePartitionsTopic::default().with_count(2).with_assignments(None);
+    let topics = names.clone().map(|name| grown.clone().with_name(name));
+    let grown =
+        bob.call(3, &CreatePartitionsRequest::default().with_topics(topics.into())).expect("a response");
+    assert_eq!(grown.results.iter().map(|topic| topic.error_code).collect::<Vec<_>>(), [0, DENIED]);
+
+    let resource =
+        AlterConfigsResource::default().with_resource_type(TOPIC).with_resource_name("payroll".into());
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    assert_eq!(bob.call(1, &request).expect("a response").responses[0].error_code, DENIED);
+
+    let listed = bob.call(12, &MetadataRequest::default().with_topics(None)).expect("a response");
+    let payroll = listed.topics.iter().find(|topic| topic.name.as_ref() == Some(&names[1])).expect("a topic");
+    let by_id = DeleteTopicState::default().with_name(None).with_topic_id(payroll.topic_id);
+    let deleted = bob.call(6, &DeleteTopicsRequest::default().with_topics(vec![by_id])).expect("a response");
+    assert_eq!(deleted.responses[0].error_code, DENIED);
+
+    let deleted =
+        bob.call(5, &DeleteTopicsRequest::default().with_topic_names(names.into())).expect("a response");
+    assert_eq!(deleted.responses.iter().map(|topic| topic.error_code).collect::<Vec<_>>(), [0, DENIED]);
+
+    for (owner, code) in [("bob", 0), ("admin", TOKEN_DENIED)] {
+        let request = CreateDelegationTokenRequest::default()
+            .with_owner_principal_type(Some("User".into()))
+            .with_owner_principal_name(Some(owner.into()));
+        assert_eq!(bob.call(3, &request).expect("a response").error_code, code, "{owner}");
+    }
+}
+
+#[test]
+fn the_seed_of_a_start_undoes_no_revocation() {
+    let site = Site::new();
+    let file = site.0.path().join("seed.yaml");
+    let contents = "users: { carol: secret }\nacls: ['bob: read payroll, read news']\n";
+    std::fs::write(&file, contents).expect("a seed file");
+    let seed = format!("--seed={}", file.display());
+    let mut first = site.start("1", &[ADMIN, &seed]);
+    assert_eq!(topics(&first, "bob"), "news payroll");
+    assert_eq!(topics(&first, "carol"), "");
+
+    let revoke = "acls --remove --force --allow-principal User:bob --topic payroll --operation Read";
+    run(&first, "admin", revoke).expect("a revocation");
+    run(&first, "admin", "configs --alter --user carol --delete-config SCRAM-SHA-512").expect("a removal");
+    first.terminate();
+    first.restart();
+    let second = site.join("2", &first, &[ADMIN, &seed]);
+
+    for node in [&first, &second] {
+        assert_eq!(topics(node, "bob"), "news");
+        run(node, "carol", "topics --list").expect_err("a failed login");
+        expect_warning(node, &["skipped ACLs of --seed", "payroll"]);
+        expect_warning(node, &["skipped users of --seed", "carol"]);
+    }
+
+    run(&first, "admin", &format!("seed {}", file.display())).expect("a seed");
+    assert_eq!(topics(&first, "bob"), "news payroll");
+    assert_eq!(topics(&first, "carol"), "");
+}
+
+#[test]
 fn a_locked_out_administrator_gets_back_in_through_a_new_rule_on_any_node() {
     let site = Site::new();
     let first = site.start("1", &[ADMIN]);
@@ -133,15 +245,26 @@ fn a_super_user_removes_an_acl_that_denies_everybody() {
     run(&site.start("1", &[ADMIN]), "admin", "acls --list").expect("the ACLs");
 }
 
-#[test]
-fn a_client_declares_nothing_without_the_permissions_of_a_node() {
+fn malformed_declaration() -> IncrementalAlterConfigsRequest {
     const TAG: i32 = 0x6b64;
     const BROKER: i8 = 4;
-    const INVALID_REQUEST: i16 = 42;
-    const CLUSTER_AUTHORIZATION_FAILED: i16 = 31;
-    let request = IncrementalAlterConfigsRequest::default()
+    IncrementalAlterConfigsRequest::default()
         .with_resources(vec![AlterConfigsResource::default().with_resource_type(BROKER)])
-        .with_unknown_tagged_field(TAG, "{}".into());
+        .with_unknown_tagged_field(TAG, "{}".into())
+}
+
+#[test]
+fn an_anonymous_client_declares_nothing_on_a_listener_for_clients() {
+    let cluster = Cluster::start(Layout::one(Kind::Klamm));
+    let mut client = Connection::open(&cluster.node(1).address()).expect("a connection");
+    let response = client.call(1, &malformed_declaration()).expect("a response");
+    assert_eq!(response.responses[0].error_code, CLUSTER_AUTHORIZATION_FAILED);
+}
+
+#[test]
+fn a_client_declares_nothing_without_the_permissions_of_a_node() {
+    const INVALID_REQUEST: i16 = 42;
+    let request = malformed_declaration();
 
     for (options, code) in [
         (&[][..], CLUSTER_AUTHORIZATION_FAILED),

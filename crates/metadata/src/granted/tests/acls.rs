@@ -233,6 +233,21 @@ fn a_rebuilt_node_completes_the_rollback_of_the_others() {
 }
 
 #[test]
+fn restarts_do_not_undo_the_edit_of_a_node_that_was_rebuilt_since() {
+    let mut world = World::granted();
+    assert_eq!(world.start(2, false), Some(Removed));
+    world.disk = Uuid::max();
+    assert_eq!([2, 2].map(|node| world.start(node, true)), [Some(Outdated); 2]);
+    world.disk = Uuid::nil();
+    assert_eq!(world.start(1, true), Some(Outdated));
+
+    // The remedy that the warning names.
+    world.create();
+    assert_eq!([1, 2].map(|node| world.start(node, true)), [None; 2]);
+    assert!(world.is_stored());
+}
+
+#[test]
 fn a_rebuilt_node_removes_an_acl_only_if_no_other_member_names_it() {
     for mut world in [World::granted(), World::released()] {
         world.disk = Uuid::max();
@@ -293,6 +308,42 @@ fn no_user_is_added_if_a_rule_cannot_be_stored() {
     let decision = world.controller.decide(|context| declare(context, &declaration));
     assert_eq!(decision.reply.unwrap_err().code, ErrorCode::InvalidRequest);
     assert_eq!(decision.records, []);
+}
+
+#[test]
+fn a_seed_undoes_a_removal_by_options_but_none_by_the_api() {
+    let seed = |world: &mut World| {
+        let mut acls = vec![payroll()];
+        let plan = seed::plan(&world.controller.image, &mut Vec::new(), &mut acls);
+        if !acls.is_empty() {
+            world.create();
+        }
+        store_keys(&mut world.controller, plan.entries.into_iter().map(|(key, value)| (key, Some(value))));
+        assert_eq!(plan.revoked_acls.is_empty(), world.is_stored());
+        world.is_stored()
+    };
+
+    for is_recorded in [true, false] {
+        let mut world = World::new();
+        assert!(seed(&mut world));
+        assert!(seed(&mut world));
+        world.delete(is_recorded);
+        assert!(!seed(&mut world));
+        assert_eq!(world.start(1, true), Some(Revoked));
+        world.create();
+        assert!(seed(&mut world));
+    }
+
+    let mut world = World::granted();
+    world.delete(true);
+    assert!(!seed(&mut world));
+
+    let mut world = World::granted();
+    assert!(seed(&mut world));
+    assert_eq!(world.start(1, false), Some(Removed));
+    assert!(seed(&mut world));
+    world.delete(true);
+    assert!(!seed(&mut world));
 }
 
 #[test]

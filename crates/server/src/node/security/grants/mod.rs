@@ -15,9 +15,11 @@ use crate::node::BrokerHandles;
 use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::ConfigError;
+use klamm_config::dynamic::ConfigOp;
 use klamm_metadata::Image;
 use klamm_metadata::controller::acls::NewAcl;
 use klamm_metadata::granted::claims::Claims;
+use klamm_metadata::granted::seed::SeedPlan;
 use klamm_metadata::granted::{self, Declaration, Ledger, Notice, Plan};
 use klamm_security::acl::AclParts;
 
@@ -54,6 +56,22 @@ pub async fn store(handles: &BrokerHandles, grants: Grants) -> Result<(), Config
 
     handles.logins.granted.get_or_init(|| Arc::new(grants.users.into_iter().collect()));
     Ok(())
+}
+
+/// Adds the users and ACLs that the node's seed has stored to the history.
+pub async fn record_seed(handles: &BrokerHandles, plan: SeedPlan) {
+    notices::warn_of_revoked(&plan);
+
+    let timeout_ms = i64::from(handles.metadata.broker_config().initial_broker_registration_timeout_ms);
+    let changes: Vec<_> = plan.entries.into_iter().map(|(key, value)| (key, ConfigOp::Set(value))).collect();
+    // The seed itself needs fewer permissions, and its ACLs may have locked this node out.
+    if let Err(error) = requests::alter_state(handles, &changes, timeout_ms).await {
+        klamm_base::warn!(
+            %error,
+            "cannot record the users and ACLs of --seed, so the next start brings back those that you remove: this node needs \
+             ALTER and ALTER_CONFIGS on the cluster"
+        );
+    }
 }
 
 async fn declare(handles: &BrokerHandles, grants: &Grants, ledger: &Ledger) -> Result<Vec<Notice>, ApiError> {

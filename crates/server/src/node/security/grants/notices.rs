@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Grants;
 use klamm_metadata::Image;
+use klamm_metadata::granted::seed::SeedPlan;
 use klamm_metadata::granted::{AclOutcome, Notice, UserOutcome, describe};
 use klamm_security::acl::Acl;
 
@@ -65,13 +66,31 @@ fn log_acl(acl: &str, outcome: AclOutcome) {
         AclOutcome::Outdated => klamm_base::warn!(
             ?acl,
             "an ACL of --allow is outdated and does not apply, as a node has dropped it: drop it here too. To get it back, \
-             restart all nodes with it, or add it with kafka-acls"
+             add it with kafka-acls"
         ),
         AclOutcome::Revoked => klamm_base::warn!(
             ?acl,
             "an ACL of --allow is outdated and does not apply, as kafka-acls has removed it: drop it from --allow. To get it \
              back, add it with kafka-acls"
         ),
+    }
+}
+
+/// Names the users and ACLs that a seed has left out.
+pub(super) fn warn_of_revoked(plan: &SeedPlan) {
+    if !plan.revoked_users.is_empty() {
+        klamm_base::warn!(
+            count = plan.revoked_users.len(),
+            users = ?plan.revoked_users.iter().take(NAMED_MAX).collect::<Vec<_>>(),
+            "skipped users of --seed that kafka-configs has removed: drop them from the file, or add them with klamm seed"
+        );
+    }
+    if !plan.revoked_acls.is_empty() {
+        klamm_base::warn!(
+            count = plan.revoked_acls.len(),
+            acls = ?plan.revoked_acls.iter().take(NAMED_MAX).collect::<Vec<_>>(),
+            "skipped ACLs of --seed that kafka-acls has removed: drop them from the file, or add them with klamm seed"
+        );
     }
 }
 

@@ -1,0 +1,58 @@
+//! The users and ACLs in the seed of a starting node. Unlike options, a seed only adds what is missing. But like them, it
+//! undoes no deletion through the API, so the history records what it has named.
+
+use super::acl::{self, describe};
+use super::claims::Claims;
+use super::history::History;
+use crate::Image;
+use klamm_security::acl::{Acl, AclParts};
+
+pub(super) struct SeedStatus {
+    pub is_stored: bool,
+    /// True if it is missing because the API has deleted it.
+    pub is_revoked: bool,
+    /// Key that records that a seed has named it, unless that is set.
+    pub missing_key: Option<String>,
+}
+
+#[derive(Default)]
+pub struct SeedPlan {
+    pub revoked_users: Vec<String>,
+    pub revoked_acls: Vec<String>,
+    /// Internal keys to set once the users and ACLs are stored. If they were set before, a crash would look like a deletion.
+    pub entries: Vec<(String, String)>,
+}
+
+impl SeedPlan {
+    /// Returns true if the seed has to create the user or the ACL.
+    fn add(&mut self, status: SeedStatus) -> bool {
+        if status.is_revoked {
+            return false;
+        }
+        self.entries.extend(status.missing_key.map(|key| (key, "true".to_owned())));
+        !status.is_stored
+    }
+}
+
+/// Keeps the users and ACLs that the seed has to create.
+pub fn plan(image: &Image, users: &mut Vec<String>, acls: &mut Vec<AclParts>) -> SeedPlan {
+    let claims = Claims::of(image);
+    let mut plan = SeedPlan::default();
+
+    users.retain(|user| {
+        let status = History::of(image, &claims, user).seed_status();
+        if status.is_revoked {
+            plan.revoked_users.push(user.clone());
+        }
+        plan.add(status)
+    });
+    acls.retain(|parts| {
+        let acl = Acl::from(parts.clone());
+        let status = acl::seed_status(image, &claims, &acl);
+        if status.is_revoked {
+            plan.revoked_acls.push(describe(&acl));
+        }
+        plan.add(status)
+    });
+    plan
+}
