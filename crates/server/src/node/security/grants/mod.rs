@@ -77,6 +77,12 @@ pub async fn record_seed(handles: &BrokerHandles, plan: SeedPlan) {
 async fn declare(handles: &BrokerHandles, grants: &Grants, ledger: &Ledger) -> Result<Vec<Notice>, ApiError> {
     let timeout_ms = i64::from(handles.metadata.broker_config().initial_broker_registration_timeout_ms);
     let deadline_ms = handles.clock.monotonic_ms() + timeout_ms;
+
+    // A new cluster has a leader before it has a metadata.version, and no plan for users is valid without one.
+    if !grants.users.is_empty() {
+        wait_until(handles, timeout_ms, |image| image.metadata_version().is_some()).await?;
+    }
+
     loop {
         let image = handles.metadata.image();
         let declaration = declaration(handles, &image, grants, ledger).await?;
