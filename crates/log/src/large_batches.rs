@@ -78,7 +78,7 @@ impl LargeBatches {
         let mut deadline = pin!(tokio::time::sleep(WAIT_MAX));
         let turn = loop {
             let leased = self.leased.notified();
-            if let Some(read) = log.read_memory_within(offset, budget, upto)? {
+            if let Some(read) = log.read_memory_within(offset, budget.tentative_above(free_bytes), upto)? {
                 let Some(batch) = large_batch(&read, free_bytes) else {
                     return Ok(Some(LeasedRead { read, lease: None }));
                 };

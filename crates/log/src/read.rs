@@ -110,7 +110,15 @@ impl Partition {
                 let (mut read, end, _) = self.readable(offset, upto)?;
                 if offset < end && !budget.is_spent() {
                     let at_least_one_batch = budget.first_batch_bytes > budget.left;
-                    self.remote()?.read(self, offset, budget.left, at_least_one_batch, &mut read)?;
+                    let kept_bytes = budget.kept_bytes.min(budget.next_batch_bytes());
+                    self.remote()?.read_tentatively(
+                        self,
+                        offset,
+                        budget.left,
+                        at_least_one_batch,
+                        kept_bytes,
+                        &mut read,
+                    )?;
                 }
                 if read.len() > budget.next_batch_bytes() {
                     read.batches.clear();
@@ -497,6 +505,8 @@ pub struct ReadBudget {
     left: usize,
     /// Size up to which the first batch may exceed `left`; 0 once a batch is taken.
     first_batch_bytes: usize,
+    /// Size above which the caller may discard the result.
+    kept_bytes: usize,
 }
 
 impl ReadBudget {
@@ -507,7 +517,12 @@ impl ReadBudget {
 
     /// Creates a budget of `bytes_max` bytes, which a first batch of up to `first_batch_bytes` may exceed.
     pub fn with_first_batch(bytes_max: usize, first_batch_bytes: usize) -> Self {
-        Self { left: bytes_max, first_batch_bytes }
+        Self { left: bytes_max, first_batch_bytes, kept_bytes: usize::MAX }
+    }
+
+    /// Declares that a result above `kept_bytes` may be discarded, so that tiered storage keeps it for the next read.
+    pub(crate) fn tentative_above(self, kept_bytes: usize) -> Self {
+        Self { kept_bytes, ..self }
     }
 
     /// Size of the largest batch that fits.

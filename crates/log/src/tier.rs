@@ -52,6 +52,20 @@ pub trait RemoteLog: Send + Sync {
         read: &mut Read,
     ) -> Result<(), ApiError>;
 
+    /// Like [`Self::read`], for a caller that may discard a result above `kept_bytes` and ask for it again.
+    #[doc(hidden)]
+    fn read_tentatively(
+        self: Arc<Self>,
+        log: &Partition,
+        offset: Offset,
+        max_bytes: usize,
+        at_least_one_batch: bool,
+        _kept_bytes: usize,
+        read: &mut Read,
+    ) -> Result<(), ApiError> {
+        self.read(log, offset, max_bytes, at_least_one_batch, read)
+    }
+
     /// Finds the first record below `end` whose timestamp is at least `target`.
     fn search(
         self: Arc<Self>,

@@ -179,7 +179,19 @@ impl RemoteLog for RemoteStorage {
         at_least_one_batch: bool,
         read: &mut Read,
     ) -> Result<(), ApiError> {
-        self.read_window(log, offset, max_bytes, at_least_one_batch, read)
+        self.read_window(log, offset, max_bytes, at_least_one_batch, usize::MAX, read)
+    }
+
+    fn read_tentatively(
+        self: Arc<Self>,
+        log: &Partition,
+        offset: Offset,
+        max_bytes: usize,
+        at_least_one_batch: bool,
+        kept_bytes: usize,
+        read: &mut Read,
+    ) -> Result<(), ApiError> {
+        self.read_window(log, offset, max_bytes, at_least_one_batch, kept_bytes, read)
     }
 
     fn search(

@@ -34,10 +34,12 @@ impl RemoteStorage {
         offset: Offset,
         max_bytes: usize,
         at_least_one_batch: bool,
+        kept_bytes: usize,
         read: &mut Read,
     ) -> Result<(), ApiError> {
         let (partition, generation, local_start) = (log.id(), log.generation(), log.local_start());
-        let wanted = Wanted { partition, generation, offset, local_start, max_bytes, at_least_one_batch };
+        let wanted =
+            Wanted { partition, generation, offset, local_start, max_bytes, at_least_one_batch, kept_bytes };
         let download = self.windows.lock().read(&wanted, self.host.clock.monotonic_ms(), read)?;
         if let Some(download) = download {
             let (key, stopping) = (key_of(log), self.host.stopping.clone());

@@ -44,6 +44,8 @@ pub(crate) struct Wanted {
     pub local_start: Offset,
     pub max_bytes: usize,
     pub at_least_one_batch: bool,
+    /// Size above which the reader may discard the result, and come back for it.
+    pub kept_bytes: usize,
 }
 
 /// Download that the caller has to make, and to report with [`Windows::finish`].
@@ -140,7 +142,7 @@ impl Windows {
             return Ok(self.reserve(log, download(wanted.offset, bytes), Use::Awaited, now_ms));
         };
         let slot = &mut self.slots[index];
-        slot.used_ms = Some(now_ms);
+        let used_ms = slot.used_ms.replace(now_ms);
         let window = match &slot.window {
             Some(Ok(window)) => window,
             Some(Err(error)) => {
@@ -154,6 +156,12 @@ impl Windows {
             }
         };
         let (end, Some(next)) = (window.end, take(window, wanted, read)) else { return Ok(None) };
+        if read.len() > wanted.kept_bytes {
+            // The window stays unread. It still ages, so that a reader without memory does not keep others out.
+            slot.used_ms = used_ms;
+            return Ok(None);
+        }
+
         slot.stage = if next == end { Use::Finished } else { Use::Optional };
         // A client that takes one batch looks up a record, and does not read on.
         let reads_on = wanted.max_bytes >= WINDOW_BYTES_MIN || next == end;

@@ -19,6 +19,16 @@ fn read(
     offset: Offset,
     now_ms: i64,
 ) -> Result<(usize, Option<Download>), ApiError> {
+    read_keeping(windows, partition, offset, now_ms, usize::MAX)
+}
+
+fn read_keeping(
+    windows: &mut Windows,
+    partition: u32,
+    offset: Offset,
+    now_ms: i64,
+    kept_bytes: usize,
+) -> Result<(usize, Option<Download>), ApiError> {
     let partition = PartitionId(partition);
     let wanted = Wanted {
         partition,
@@ -27,6 +37,7 @@ fn read(
         local_start: 10,
         max_bytes: 1 << 20,
         at_least_one_batch: true,
+        kept_bytes,
     };
     let mut read = Read::default();
     let download = windows.read(&wanted, MonotonicMs::new(now_ms), &mut read)?;
@@ -43,6 +54,20 @@ fn a_download_outlives_its_fetches_and_the_next_one_starts_early() {
     assert_eq!((batches, next.map(|next| next.offset)), (4, Some(4)));
     windows.finish(next.unwrap().number, Ok(window(4, 10)));
     assert_eq!(read(&mut windows, 1, 6, 120_000).unwrap(), (4, None), "the rest is local");
+}
+
+#[test]
+fn a_discarded_batch_stays_for_its_reader_until_others_have_waited() {
+    let batch = BatchBuilder::new().record(NOW_MS, None, Some(&vec![0; 25 << 20])).build();
+    let mut windows = Windows::default();
+    let download = read(&mut windows, 1, 0, 0).unwrap().1.unwrap();
+    windows.finish(download.number, Ok(Window { batches: batch.to_vec().into(), ..window(0, 1) }));
+
+    for now_ms in [0, 4_000] {
+        assert_eq!(read_keeping(&mut windows, 1, 0, now_ms, 1 << 20).unwrap(), (1, None));
+        assert_eq!(read(&mut windows, 2, 0, now_ms).unwrap(), (0, None));
+    }
+    assert!(read(&mut windows, 2, 0, 5_000).unwrap().1.is_some());
 }
 
 #[test]
