@@ -4,7 +4,8 @@
 //! whole pool can be served, and an admitted one never needs more: partial transfers cannot deadlock.
 //!
 //! The speed of a transfer is up to the client. A slow one moves to a separate share of the pool, where it does not
-//! delay the others. Once that share fills up and somebody waits, the connections that have stalled must close.
+//! delay the others, and may finish unless it stalls. One that finds no place there must give way to those that wait.
+//! So slow clients cannot block the pool, and some of them finish even if all are slow.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,6 +19,8 @@ use tokio::time::Instant;
 const SLOW_FACTOR: usize = 2;
 /// A wait counts for this long after its end, because a fetch that gives up soon asks again.
 const RECENT_WAIT: Duration = Duration::from_secs(1);
+/// One queue for each power of two, and the first for clients that are known to be fast.
+const QUEUES: usize = usize::BITS as usize + 1;
 
 /// Memory of all transfers of one kind.
 #[derive(Debug)]
@@ -27,6 +30,8 @@ pub struct MemoryPool {
     usage: Mutex<Usage>,
     /// Held by the first transfer that waits. The lock is fair, so none starves.
     turn: Arc<tokio::sync::Mutex<()>>,
+    /// Only the first transfer of each queue waits for the turn, so a crowd of slow clients delays mostly its own kind.
+    queues: [tokio::sync::Mutex<()>; QUEUES],
     freed: Notify,
 }
 
@@ -41,12 +46,20 @@ struct Usage {
 
 impl MemoryPool {
     pub fn new(bytes_max: usize) -> Arc<Self> {
-        Arc::new(Self { bytes_max, usage: Mutex::default(), turn: Arc::default(), freed: Notify::new() })
+        Arc::new(Self {
+            bytes_max,
+            usage: Mutex::default(),
+            turn: Arc::default(),
+            queues: std::array::from_fn(|_| tokio::sync::Mutex::default()),
+            freed: Notify::new(),
+        })
     }
 
-    /// Waits for memory, and reserves it.
-    pub async fn reserve(self: Arc<Self>, bytes: usize) -> Reservation {
-        self.turn(0).await.reserve(bytes)
+    /// Waits for memory, and reserves it. `was_fast` tells whether the client's last transfer was.
+    pub async fn reserve(self: Arc<Self>, bytes: usize, was_fast: bool) -> Reservation {
+        let queue = if was_fast { 0 } else { (usize::BITS - bytes.leading_zeros()) as usize };
+        let _first = self.queues[queue].lock().await;
+        Arc::clone(&self).turn(0).await.reserve(bytes)
     }
 
     /// Waits until memory is left, and keeps it from others until the size is known. `held_bytes` is what the caller
@@ -108,12 +121,20 @@ pub struct Reservation {
 }
 
 impl Reservation {
-    /// Moves the memory to the share of slow transfers.
+    /// Moves the memory to the share of slow transfers, if it fits or would be alone there.
     pub fn mark_slow(&self) {
-        if !self.is_slow.swap(true, Ordering::Relaxed) {
-            self.pool.usage.lock().slow_bytes += self.bytes;
+        let mut usage = self.pool.usage.lock();
+        let fits = usage.slow_bytes + self.bytes <= self.pool.bytes_max.saturating_mul(SLOW_FACTOR);
+        if (fits || usage.slow_bytes == 0) && !self.is_slow.swap(true, Ordering::Relaxed) {
+            usage.slow_bytes += self.bytes;
             self.pool.freed.notify_one();
         }
+    }
+
+    /// True if others wait while this memory is outside the share of slow transfers.
+    pub fn is_in_the_way(&self) -> bool {
+        let usage = self.pool.usage.lock();
+        usage.is_awaited && !self.is_slow.load(Ordering::Relaxed)
     }
 
     /// True if a stalled transfer must give up this memory: others wait, and slow transfers have taken half of their
@@ -145,7 +166,7 @@ mod tests {
     use super::*;
 
     fn reserve(pool: &Arc<MemoryPool>, bytes: usize) -> BoxFuture<'static, Reservation> {
-        Arc::clone(pool).reserve(bytes).boxed()
+        Arc::clone(pool).reserve(bytes, false).boxed()
     }
 
     #[tokio::test]
@@ -162,6 +183,23 @@ mod tests {
         assert!(second.as_mut().now_or_never().is_none());
         assert!(first.now_or_never().is_some());
         assert!(second.now_or_never().is_some());
+    }
+
+    #[tokio::test]
+    async fn a_crowd_does_not_delay_fast_clients_or_other_sizes() {
+        for (bytes, was_fast) in [(900, true), (100, false)] {
+            let pool = MemoryPool::new(100);
+            let held = reserve(&pool, 900).await;
+            let mut crowd: Vec<_> = (0..10).map(|_| reserve(&pool, 900)).collect();
+            assert!(crowd.iter_mut().all(|waiting| waiting.now_or_never().is_none()));
+            let mut other = Arc::clone(&pool).reserve(bytes, was_fast).boxed();
+            assert!(other.as_mut().now_or_never().is_none());
+
+            drop(held);
+            assert!(crowd.remove(0).now_or_never().is_some());
+            assert!(crowd.iter_mut().all(|waiting| waiting.now_or_never().is_none()));
+            assert!(other.now_or_never().is_some());
+        }
     }
 
     #[tokio::test]
@@ -190,6 +228,7 @@ mod tests {
         assert!(waiting.as_mut().now_or_never().is_none());
         assert!(!small.is_needed(), "the wait is for a transfer that is not slow");
 
+        drop(small);
         large.mark_slow();
         assert!(large.is_needed());
         drop(waiting);

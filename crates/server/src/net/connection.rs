@@ -23,7 +23,7 @@ use super::codec::{FrameCodec, FrameError, Frames, Inbound, other_protocol};
 use super::listener::NetOptions;
 use super::login;
 use super::outbox::{ClientWriter, MeasuredRequest, Outbox};
-use super::pace::{self, Pace};
+use super::pace::{self, Lag, Pace};
 use super::request_memory::TakenMemory;
 use crate::api::{
     ApiEntry, Connection, Context, Disconnect, Encoded, GroupCommit, Metered, Request, Running, dispatch,
@@ -106,7 +106,10 @@ fn finish(connection: &Connection, broker: &BrokerHandles, ended: Result<End, Fa
             FrameError::Length(bytes, bytes_max).to_string()
         }
         Err(Failure::Unanswered(reason)) => reason.to_string(),
-        Err(Failure::Stalled(transfer)) => {
+        Err(Failure::Lagging(Lag::Slow, transfer)) => {
+            format!("the client is too slow while {transfer}, and others need the memory")
+        }
+        Err(Failure::Lagging(Lag::Stalled, transfer)) => {
             format!("the client has stalled while {transfer}, and others need the memory")
         }
     };
@@ -134,7 +137,7 @@ enum Failure {
     /// A valid request got no response.
     Unanswered(Disconnect),
     /// What a client was doing when it had to give up its memory.
-    Stalled(&'static str),
+    Lagging(Lag, &'static str),
 }
 
 impl From<io::Error> for Failure {
@@ -223,6 +226,8 @@ struct Session {
     download: Option<Pace>,
     /// Memory for the frame that is being read, is in `waiting`, or has batches that are not queued yet.
     memory: TakenMemory,
+    /// True if the last large request arrived without delay.
+    was_fast: bool,
     /// Pending wait for that memory; nothing is read until it completes.
     taking: Option<BoxFuture<'static, TakenMemory>>,
     /// Pending wait until the store admits the request in `waiting`.
@@ -253,6 +258,7 @@ impl Session {
             outbox: Outbox::new(is_buffered),
             download: None,
             memory: TakenMemory::default(),
+            was_fast: false,
             taking: None,
             admitting: None,
             gathering: None,
@@ -323,8 +329,8 @@ impl Session {
                 }
                 () = gathered(&mut self.gathering) => self.gathering = None,
                 () = self.memory.tick(), if self.admitting.is_none() && !is_queuing => {
-                    if self.memory.must_yield(frames.buffer.len()) {
-                        return Err(Failure::Stalled("sending a large request"));
+                    if let Some(lag) = self.memory.check(frames.buffer.len()) {
+                        return Err(Failure::Lagging(lag, "sending a large request"));
                     }
                 }
                 () = pace::tick(self.download.as_mut()) => self.check_download()?,
@@ -345,8 +351,9 @@ impl Session {
 
     fn check_download(&mut self) -> Result<(), Failure> {
         let Some(pace) = &mut self.download else { return Ok(()) };
-        if pace.must_yield(self.outbox.written(), self.outbox.reservations()) {
-            return Err(Failure::Stalled("receiving a large batch"));
+        if let Some(lag) = pace.check(self.outbox.written(), self.outbox.bytes(), self.outbox.reservations())
+        {
+            return Err(Failure::Lagging(lag, "receiving a large batch"));
         }
         Ok(())
     }
@@ -398,12 +405,13 @@ impl Session {
     /// Reserves memory for the next frame. If that takes time, responses are written meanwhile.
     fn announced(&mut self, bytes: usize, read: &[u8]) {
         self.connection.touch(self.broker.clock.monotonic_ms());
-        self.taking = self.options.memory.take(bytes, read);
+        self.taking = self.options.memory.take(bytes, read, self.was_fast);
     }
 
     /// Starts the request in a frame, or keeps it until earlier ones are answered.
     fn received(&mut self, frame: Bytes) -> Result<(), Failure> {
         self.connection.touch(self.broker.clock.monotonic_ms());
+        self.was_fast = self.memory.complete().unwrap_or(self.was_fast);
         let request = dispatch::parse(frame, self.connection.listener.kind)?;
         let ends_ms = self.connection.session_ends_ms();
         if ends_ms.is_some_and(|ends_ms| ends_ms <= self.connection.active_ms()) && !request.is_login() {

@@ -11,50 +11,70 @@ use klamm_log::Reservation;
 const TICK: Duration = Duration::from_secs(1);
 /// A transfer has stalled if it moves less. At this rate, a request of 1 MB would outlast its client's default timeout.
 const BYTES_PER_TICK_MIN: u64 = 32 << 10;
-/// Ticks for which a download may stall. Its socket accepts more only when a large part of the buffer is free.
-const DOWNLOAD_PATIENCE: u64 = 5;
-const UPLOAD_PATIENCE: u64 = 1;
+/// A download may make up for a pause with this much earlier progress. Its socket accepts more only when up to half
+/// of the buffer is free, which takes a steady reader many ticks.
+const DOWNLOAD_CREDIT_BYTES_MAX: u64 = 4 << 20;
+const DOWNLOAD_CREDIT_BYTES_FIRST: u64 = 4 * BYTES_PER_TICK_MIN;
+/// A transfer that is in the way may go on if it will end within this many ticks.
+const REMAINING_TICKS_MAX: u64 = 3;
+
+/// Reason why a transfer has to give up its memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Lag {
+    Stalled,
+    /// It advances, but the share of slow transfers has no place for it.
+    Slow,
+}
 
 /// Progress of one transfer.
 #[derive(Debug)]
 pub(super) struct Pace {
     /// Created on first use, as many transfers never wait.
     timer: Option<Pin<Box<Sleep>>>,
-    /// Position at the last tick with enough progress, and the number of ticks since.
+    /// Position at the last tick.
     position: u64,
-    stalled_ticks: u64,
-    patience: u64,
+    /// Progress beyond the minimum, which counts for later ticks.
+    credit_bytes: u64,
+    credit_bytes_max: u64,
 }
 
 impl Pace {
     pub(super) fn of_upload() -> Self {
-        Self { timer: None, position: 0, stalled_ticks: 0, patience: UPLOAD_PATIENCE }
+        Self { timer: None, position: 0, credit_bytes: 0, credit_bytes_max: 0 }
     }
 
     pub(super) fn of_download(position: u64) -> Self {
-        Self { timer: None, position, stalled_ticks: 0, patience: DOWNLOAD_PATIENCE }
+        Self {
+            timer: None,
+            position,
+            credit_bytes: DOWNLOAD_CREDIT_BYTES_FIRST,
+            credit_bytes_max: DOWNLOAD_CREDIT_BYTES_MAX,
+        }
     }
 
-    /// Call this after each [`tick`]. Marks the transfer's memory as slow. Returns true if the connection has to close.
-    pub(super) fn must_yield<'a>(
+    /// Call this after each [`tick`]. Marks the transfer's memory as slow. Returns why the connection has to close.
+    pub(super) fn check<'a>(
         &mut self,
         position: u64,
+        remaining_bytes: u64,
         reservations: impl IntoIterator<Item = &'a Reservation>,
-    ) -> bool {
-        self.stalled_ticks += 1;
-        if position.saturating_sub(self.position)
-            >= self.stalled_ticks.min(self.patience) * BYTES_PER_TICK_MIN
-        {
-            self.position = position;
-            self.stalled_ticks = 0;
-        }
+    ) -> Option<Lag> {
+        let moved_bytes = position.saturating_sub(self.position);
+        let credit_bytes = (self.credit_bytes + moved_bytes).checked_sub(BYTES_PER_TICK_MIN);
+        self.position = position;
+        self.credit_bytes = credit_bytes.unwrap_or(0).min(self.credit_bytes_max);
 
-        let mut is_needed = false;
+        let ends_soon = remaining_bytes <= moved_bytes * REMAINING_TICKS_MAX;
         for reservation in reservations {
             reservation.mark_slow();
-            is_needed |= reservation.is_needed();
+            if credit_bytes.is_none() && reservation.is_needed() {
+                return Some(Lag::Stalled);
+            }
+            if !ends_soon && reservation.is_in_the_way() {
+                return Some(Lag::Slow);
+            }
         }
-        is_needed && self.stalled_ticks >= self.patience
+        None
     }
 }
 
@@ -78,8 +98,8 @@ mod tests {
     /// Returns the tick at which a transfer has to yield, if it moves these numbers of bytes.
     async fn yields_at(mut pace: Pace, moved: &[u64], is_awaited: bool) -> Option<usize> {
         let pool = MemoryPool::new(100);
-        let reservation = Arc::clone(&pool).reserve(1_000).await;
-        let mut waiting = pin!(pool.reserve(1));
+        let reservation = Arc::clone(&pool).reserve(1_000, false).await;
+        let mut waiting = pin!(pool.reserve(1, false));
         if is_awaited {
             assert!(waiting.as_mut().now_or_never().is_none());
         }
@@ -87,7 +107,7 @@ mod tests {
         let mut position = 0;
         moved.iter().position(|bytes| {
             position += bytes;
-            pace.must_yield(position, [&reservation])
+            pace.check(position, u64::MAX, [&reservation]).is_some()
         })
     }
 
@@ -97,7 +117,21 @@ mod tests {
         assert_eq!(yields_at(Pace::of_upload(), &[40_000; 20], true).await, None);
         assert_eq!(yields_at(Pace::of_upload(), &[800_000, 100], true).await, Some(1));
         assert_eq!(yields_at(Pace::of_download(0), &[0, 0, 0, 0, 1 << 20].repeat(4), true).await, None);
-        assert_eq!(yields_at(Pace::of_download(0), &[10_000; 20], true).await, Some(4));
+        assert_eq!(yields_at(Pace::of_download(0), &[0; 20], true).await, Some(4));
+        assert_eq!(yields_at(Pace::of_download(0), &[10_000; 20], true).await, Some(5));
+    }
+
+    #[tokio::test]
+    async fn a_steady_reader_has_not_stalled_while_it_drains_its_socket() {
+        for ticks in [1, 13, 40, 100] {
+            let mut moved = vec![0; ticks];
+            moved[0] = ticks as u64 * BYTES_PER_TICK_MIN;
+            assert_eq!(yields_at(Pace::of_download(0), &moved.repeat(4), true).await, None, "{ticks}");
+        }
+
+        let mut moved = vec![0; 200];
+        moved[0] = 50 << 20;
+        assert_eq!(yields_at(Pace::of_download(0), &moved, true).await, Some(129));
     }
 
     #[tokio::test(start_paused = true)]

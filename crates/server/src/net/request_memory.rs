@@ -9,7 +9,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::ApiKey;
 
-use super::pace::{self, Pace};
+use super::pace::{self, Lag, Pace};
 use klamm_log::{MemoryPool, Reservation};
 
 /// Requests up to this size bypass the limit, so that they do not queue behind slow uploads. Their sockets buffer more.
@@ -43,13 +43,18 @@ impl RequestMemory {
         Self { produce: pool(), others: pool(), is_default: false }
     }
 
-    /// Creates a limit that is safe as a default: slow clients have a share of their own, and stalled ones cannot keep it.
+    /// Creates a limit that is safe as a default: slow clients have a share of their own, and cannot keep more.
     pub fn by_default(bytes_max: i64) -> Self {
         Self { is_default: true, ..Self::new(bytes_max) }
     }
 
     /// Waits for the memory of a frame of `bytes`; `None` if no limit applies to it. `read` is what has arrived of it.
-    pub(super) fn take(&self, bytes: usize, read: &[u8]) -> Option<BoxFuture<'static, TakenMemory>> {
+    pub(super) fn take(
+        &self,
+        bytes: usize,
+        read: &[u8],
+        was_fast: bool,
+    ) -> Option<BoxFuture<'static, TakenMemory>> {
         let is_api = |api: ApiKey| read.starts_with(&(api as i16).to_be_bytes());
         if bytes <= SMALL_BYTES || (self.is_default && CLUSTER_APIS.into_iter().any(is_api)) {
             return None;
@@ -57,7 +62,10 @@ impl RequestMemory {
 
         let pool = if is_api(ApiKey::Produce) { self.produce.clone()? } else { self.others.clone()? };
         let pace = self.is_default.then(Pace::of_upload);
-        Some(Box::pin(async move { TakenMemory { reservation: Some(pool.reserve(bytes).await), pace } }))
+        Some(Box::pin(async move {
+            let reservation = Some(pool.reserve(bytes, was_fast).await);
+            TakenMemory { reservation, pace, incomplete_bytes: Some(bytes), is_slow: false }
+        }))
     }
 }
 
@@ -66,17 +74,33 @@ impl RequestMemory {
 pub(super) struct TakenMemory {
     reservation: Option<Reservation>,
     pace: Option<Pace>,
+    /// Size of the frame, until all of it has arrived.
+    incomplete_bytes: Option<usize>,
+    is_slow: bool,
 }
 
 impl TakenMemory {
-    /// Waits until [`Self::must_yield`] is due. Cancel safe.
+    /// Waits until [`Self::check`] is due. Cancel safe.
     pub(super) async fn tick(&mut self) {
         pace::tick(self.pace.as_mut()).await;
     }
 
-    /// True if the connection has to close, given the bytes that have arrived of its frame.
-    pub(super) fn must_yield(&mut self, received_bytes: usize) -> bool {
-        self.pace.as_mut().is_some_and(|pace| pace.must_yield(received_bytes as u64, &self.reservation))
+    /// Returns why the connection has to close, given the bytes that have arrived of its frame.
+    pub(super) fn check(&mut self, received_bytes: usize) -> Option<Lag> {
+        let Some(bytes) = self.incomplete_bytes else {
+            // The request waits for earlier ones, which may take long, but its client is not behind.
+            self.reservation.iter().for_each(Reservation::mark_slow);
+            return None;
+        };
+
+        self.is_slow = true;
+        let remaining_bytes = bytes.saturating_sub(received_bytes);
+        self.pace.as_mut()?.check(received_bytes as u64, remaining_bytes as u64, &self.reservation)
+    }
+
+    /// Notes that the whole frame has arrived. Returns whether that was fast; `None` if no limit applies to it.
+    pub(super) fn complete(&mut self) -> Option<bool> {
+        self.incomplete_bytes.take().map(|_| !self.is_slow)
     }
 
     pub(super) fn release(&mut self) {
@@ -98,7 +122,7 @@ mod tests {
     const BYTES: usize = 900_000;
 
     fn take(memory: &RequestMemory, read: &[u8]) -> BoxFuture<'static, TakenMemory> {
-        memory.take(BYTES, read).expect("a limit")
+        memory.take(BYTES, read, false).expect("a limit")
     }
 
     #[test]
@@ -110,7 +134,7 @@ mod tests {
             (RequestMemory::by_default(100), SMALL_BYTES, PRODUCE),
             (RequestMemory::by_default(100), usize::MAX, FETCH),
         ] {
-            assert!(memory.take(bytes, kind).is_none(), "{memory:?} {bytes} {kind:?}");
+            assert!(memory.take(bytes, kind, false).is_none(), "{memory:?} {bytes} {kind:?}");
         }
     }
 
@@ -124,6 +148,43 @@ mod tests {
         }
     }
 
+    #[tokio::test]
+    async fn a_complete_request_has_not_stalled_and_delays_nobody() {
+        let memory = RequestMemory::by_default(900_000);
+        let mut taken = take(&memory, PRODUCE).await;
+        assert_eq!(taken.complete(), Some(true));
+        let mut waiting = take(&memory, PRODUCE);
+        assert!(waiting.as_mut().now_or_never().is_none());
+
+        assert_eq!(taken.check(0), None);
+        assert!(waiting.now_or_never().is_some());
+    }
+
+    #[tokio::test]
+    async fn only_steady_uploads_beyond_the_slow_share_give_way() {
+        let memory = RequestMemory::by_default(900_000);
+        let mut slow = Vec::new();
+        for _ in 0..3 {
+            let mut taken = take(&memory, PRODUCE).now_or_never().expect("memory is left");
+            assert_eq!(taken.check(45_000), None);
+            slow.push(taken);
+        }
+
+        let mut waiting = take(&memory, PRODUCE);
+        assert!(waiting.as_mut().now_or_never().is_none());
+        let lags: Vec<_> = slow.iter_mut().map(|taken| taken.check(90_000)).collect();
+        assert_eq!(lags, [None, None, Some(Lag::Slow)]);
+        assert_eq!(slow[2].check(BYTES / 2), None, "it is about to end");
+        drop(waiting);
+        assert_eq!(slow[2].check(BYTES / 2 + 45_000), None, "nobody waits any more");
+
+        let mut waiting = take(&memory, PRODUCE);
+        assert!(waiting.as_mut().now_or_never().is_none());
+        slow[2].release();
+        assert!(waiting.now_or_never().is_some());
+        assert_eq!(slow[0].complete(), Some(false));
+    }
+
     #[tokio::test(start_paused = true)]
     async fn by_default_slow_clients_get_a_limited_share_that_stalled_ones_give_up() {
         let memory = RequestMemory::by_default(900_000);
@@ -132,15 +193,16 @@ mod tests {
             for _ in 0..3 {
                 let mut taken = take(&memory, kind).now_or_never().expect("slow clients delay nobody");
                 taken.tick().await;
-                assert!(!taken.must_yield(BYTES / 2));
+                assert_eq!(taken.check(BYTES / 2), None);
                 slow.push(taken);
             }
 
             let mut waiting = take(&memory, kind);
             assert!(waiting.as_mut().now_or_never().is_none());
-            assert!(!slow[0].must_yield(BYTES - 1));
-            assert!(slow[1].must_yield(BYTES / 2));
+            assert_eq!(slow[0].check(BYTES - 1), None);
+            assert_eq!(slow[1].check(BYTES / 2), Some(Lag::Stalled));
             slow[1].release();
+            assert_eq!(slow[2].check(BYTES - 1), None);
             assert!(waiting.now_or_never().is_some());
         }
     }
