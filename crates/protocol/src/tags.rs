@@ -5,10 +5,11 @@ pub const BACKUP: u16 = u16::from_be_bytes(*b"kb");
 pub const DECLARATION: u16 = u16::from_be_bytes(*b"kd");
 pub const IMPERSONATION: u16 = u16::from_be_bytes(*b"kl");
 pub const COMPACTED: u16 = u16::from_be_bytes(*b"kt");
+pub const OFFSETS_ONLY: u16 = u16::from_be_bytes(*b"ko");
 pub const REGISTRY: u16 = u16::from_be_bytes(*b"ks");
 
 /// API, tag and purpose, for the manual.
-pub const ALL: [(&str, u16, &str); 6] = [
+pub const ALL: [(&str, u16, &str); 7] = [
     ("ApiVersions", IMPERSONATION, "impersonation of a user by a node"),
     (
         "DescribeCluster",
@@ -21,6 +22,7 @@ pub const ALL: [(&str, u16, &str); 6] = [
         COMPACTED,
         "for a follower, how far the leader has compacted and has removed expired tombstones, and where the leader epochs of those records start",
     ),
+    ("Fetch", OFFSETS_ONLY, "a follower with a full disk asks for the leader's offsets without records"),
     (
         "IncrementalAlterConfigs",
         DECLARATION,

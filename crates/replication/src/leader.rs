@@ -20,7 +20,7 @@ use klamm_client::{ClientError, Peer};
 use klamm_log::Compacted;
 use klamm_metadata::OwnEpoch;
 use klamm_protocol::messages::*;
-use klamm_protocol::tags::COMPACTED;
+use klamm_protocol::tags::{COMPACTED, OFFSETS_ONLY};
 
 /// Limits of a fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -135,7 +135,7 @@ pub(crate) async fn fetch_without_records(
     let limits = FetchLimits { wait_max_ms: 0, min_bytes: 0, response_max_bytes: 1, timeout_ms };
     let mut answer = fetch_as(identity, peer, requester, fetch, limits).await?;
 
-    // A leader sends one batch whatever the limit is.
+    // Apache Kafka and earlier releases send one batch whatever the limit is.
     for partition in &mut answer.partitions {
         partition.records = Bytes::new();
         partition.compacted = Compacted::default();
@@ -202,9 +202,9 @@ fn fetch_request(
     let mut request = match identity {
         FetchAs::Replica if version < 15 => request.with_replica_id(requester.node_id.into()),
         FetchAs::Replica => request.with_replica_state(state.with_replica_epoch(own_epoch)),
-        FetchAs::IneligibleReplica => {
-            request.with_replica_state(state.with_replica_epoch(ineligible_epoch(own_epoch)))
-        }
+        FetchAs::IneligibleReplica => request
+            .with_replica_state(state.with_replica_epoch(ineligible_epoch(own_epoch)))
+            .with_unknown_tagged_field(OFFSETS_ONLY.into(), Bytes::new()),
         FetchAs::Consumer => request,
     };
 

@@ -4,8 +4,10 @@ use std::os::unix::fs::symlink;
 use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use bytes::Bytes;
 use integration::cluster::client::name;
 use integration::cluster::{Cluster, Kind, Layout, Node, PATIENCE, Voters};
+use integration::committed;
 use integration::disk::{Disk, NO_MOUNT};
 use integration::load::try_fetch;
 use integration::wire::Connection;
@@ -285,4 +287,27 @@ fn a_full_follower_of_kafka_deletes_records_and_stays_out_of_the_isr() {
 
     disk.resize(DISK_BYTES);
     cluster.await_in_sync(TOPIC);
+}
+
+#[test]
+fn a_leader_sends_no_batch_to_a_follower_that_asks_only_for_offsets() {
+    const OFFSETS_ONLY_TAG: i32 = 27_503;
+    let mut cluster = Cluster::start(Layout::three(Kind::Klamm, Voters::Fixed));
+    cluster.routes().create_topic(LARGE, 1, 3, &[]);
+    produce(&mut cluster, LARGE, b"value", Write::AcksAll);
+
+    let leader_id =
+        cluster.until("the leader", |cluster| Some(cluster.routes().partitions(LARGE)?[0].leader));
+    let mut leader = Connection::open(&cluster.node(leader_id).address()).expect("a connection");
+    let follower_id = leader_id % 3 + 1;
+    let ordinary = committed::request(LARGE, 0, 0, 1).with_replica_id(follower_id.into());
+    let only_offsets = ordinary.clone().with_unknown_tagged_field(OFFSETS_ONLY_TAG, Bytes::new());
+
+    for (fetch, has_records) in [(ordinary, true), (only_offsets, false)] {
+        let response = leader.call(committed::FETCH_VERSION, &fetch).expect("an answer");
+        let answer = &response.responses[0].partitions[0];
+        assert_eq!((answer.error_code, answer.log_start_offset), (0, 0));
+        assert!(answer.high_watermark > 0);
+        assert_eq!(answer.records.as_ref().is_some_and(|records| !records.is_empty()), has_records);
+    }
 }

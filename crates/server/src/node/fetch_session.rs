@@ -107,8 +107,8 @@ pub(crate) enum NoRecords {
     Diverging(LeaderEpoch, Offset),
     /// The consumer should fetch from this replica (KIP-392).
     PreferredReplica(NodeId),
-    /// Replication to the follower is throttled.
-    Throttled,
+    /// Replication to the follower is throttled, or it asks only for the offsets.
+    Withheld,
 }
 
 /// Partition that a fetch reads.

@@ -106,7 +106,7 @@ impl Writer {
         if self.version >= 11 {
             let preferred = match partition.no_records {
                 Some(NoRecords::PreferredReplica(id)) => id,
-                Some(NoRecords::Diverging(..) | NoRecords::Throttled) | None => -1,
+                Some(NoRecords::Diverging(..) | NoRecords::Withheld) | None => -1,
             };
             self.bytes.put_i32(preferred);
         }
@@ -123,7 +123,7 @@ impl Writer {
     fn partition_tags(&mut self, partition: &PartitionAnswer) {
         let diverging = match partition.no_records {
             Some(NoRecords::Diverging(epoch, end)) => Some((epoch, end)),
-            Some(NoRecords::PreferredReplica(_) | NoRecords::Throttled) | None => None,
+            Some(NoRecords::PreferredReplica(_) | NoRecords::Withheld) | None => None,
         };
         let tags = [diverging.is_some(), partition.leader.is_some(), partition.compacted.is_some()];
         self.uvarint(tags.into_iter().map(usize::from).sum());

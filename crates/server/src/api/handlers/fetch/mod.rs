@@ -57,6 +57,7 @@ use klamm_metadata::Image;
 use klamm_protocol::batch::BatchView;
 use klamm_protocol::header::RequestHeader;
 use klamm_protocol::messages::FetchRequest;
+use klamm_protocol::tags::OFFSETS_ONLY;
 use klamm_security::acl::Operation;
 
 /// First version with topic ids.
@@ -205,7 +206,7 @@ impl PartitionAnswer {
 
     /// True if the response must not wait.
     fn is_urgent(&self) -> bool {
-        self.error_code != 0 || self.no_records.is_some_and(|no_records| no_records != NoRecords::Throttled)
+        self.error_code != 0 || self.no_records.is_some_and(|no_records| no_records != NoRecords::Withheld)
     }
 
     fn records_bytes(&self) -> usize {
@@ -278,6 +279,7 @@ async fn respond(
         limits.min_bytes = limits.min_bytes.min(bytes_max);
     }
     let rack = request.rack_id.clone();
+    let wants_only_offsets = request.unknown_tagged_fields.contains_key(&OFFSETS_ONLY.into());
     let mut fetch = match begin(context, session_request(context, request, version, &limits), &limits, &rack)
     {
         Ok(fetch) => fetch,
@@ -287,6 +289,12 @@ async fn respond(
             return encode::response(header, &answer);
         }
     };
+    if wants_only_offsets && limits.reader.is_follower() {
+        for target in &mut fetch.targets {
+            target.no_records.get_or_insert(NoRecords::Withheld);
+        }
+    }
+
     let reads = read_or_wait(context, &mut fetch, limits).await?;
     if is_throttled(context, &reads, limits.reader) {
         let answer = throttled(context, &fetch);

@@ -135,7 +135,7 @@ fn note_follower(broker: &BrokerHandles, target: &mut Target, replica: NodeId, b
     match noted {
         Ok(diverging) => {
             let throttled =
-                || broker.replicas.must_throttle(partition, replica).then_some(NoRecords::Throttled);
+                || broker.replicas.must_throttle(partition, replica).then_some(NoRecords::Withheld);
             let diverging = diverging.map(|(epoch, end)| NoRecords::Diverging(epoch, end));
             target.no_records = diverging.or_else(throttled);
         }
