@@ -291,7 +291,11 @@ async fn respond(
     };
     if wants_only_offsets && limits.reader.is_follower() {
         for target in &mut fetch.targets {
-            target.no_records.get_or_insert(NoRecords::Withheld);
+            // The read tells the follower to continue after the tiered records, which frees its own.
+            let offset = target.requested.fetch_offset;
+            if !target.partition.as_ref().is_ok_and(|log| log.is_remote(offset)) {
+                target.no_records.get_or_insert(NoRecords::Withheld);
+            }
         }
     }
 
