@@ -141,6 +141,7 @@ fn a_broker_applies_its_acls_to_what_it_forwards_to_a_controller_that_enforces_n
 /// Sends requests of which bob's rules allow a part.
 fn expect_partial_results(bob: &mut Connection) {
     const DENIED: i16 = 29;
+    const INVALID_REQUEST: i16 = 42;
     const TOKEN_DENIED: i16 = 65;
     const TOPIC: i8 = 2;
     let names = ["own-1", "payroll"].map(|name| TopicName(name.into()));
@@ -172,6 +173,21 @@ fn expect_partial_results(bob: &mut Connection) {
     let deleted =
         bob.call(5, &DeleteTopicsRequest::default().with_topic_names(names.into())).expect("a response");
     assert_eq!(deleted.responses.iter().map(|topic| topic.error_code).collect::<Vec<_>>(), [0, DENIED]);
+
+    let twice = DeleteTopicsRequest::default().with_topic_names(vec![TopicName("payroll".into()); 2]);
+    let deleted = bob.call(5, &twice).expect("a response");
+    assert_eq!(deleted.responses.iter().map(|topic| topic.error_code).collect::<Vec<_>>(), [INVALID_REQUEST]);
+
+    // The controller answers before this broker knows the id.
+    for number in 0..20 {
+        let topic = new.clone().with_name(TopicName(format!("own-new-{number}").into()));
+        let created =
+            bob.call(7, &CreateTopicsRequest::default().with_topics(vec![topic])).expect("a response");
+        let by_id = DeleteTopicState::default().with_name(None).with_topic_id(created.topics[0].topic_id);
+        let deleted =
+            bob.call(6, &DeleteTopicsRequest::default().with_topics(vec![by_id])).expect("a response");
+        assert_eq!(deleted.responses[0].error_code, 0);
+    }
 
     for (owner, code) in [("bob", 0), ("admin", TOKEN_DENIED)] {
         let request = CreateDelegationTokenRequest::default()

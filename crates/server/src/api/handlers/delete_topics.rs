@@ -3,7 +3,7 @@
 //! Up to version 5 topics are identified by name, since version 6 by name or id (KIP-516). A deleted topic cannot
 //! be read any more when the response is sent.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use uuid::Uuid;
@@ -26,6 +26,9 @@ const IDS_SINCE: i16 = 6;
 /// First version whose clients know THROTTLING_QUOTA_EXCEEDED (KIP-599).
 const STRICT_SINCE: i16 = 5;
 
+/// Time that a broker waits to learn of a topic that is to be deleted by its id.
+const NEW_TOPIC_WAIT_MS: i64 = 2_000;
+
 pub(in crate::api) async fn handle(
     context: &Context,
     mut request: DeleteTopicsRequest,
@@ -35,7 +38,7 @@ pub(in crate::api) async fn handle(
         return Ok(delete_here(context, request, version).await);
     }
 
-    let refused = remove_denied(context, &mut request);
+    let refused = remove_denied(context, &mut request, version).await;
     let mut response = match forward::call(context, &request, version).await? {
         Some(response) => response,
         None => delete_here(context, request, version).await,
@@ -45,21 +48,41 @@ pub(in crate::api) async fn handle(
 }
 
 /// Takes the topics that the client may not delete out of a request for the controller.
-fn remove_denied(context: &Context, request: &mut DeleteTopicsRequest) -> Vec<RequestedTopic> {
-    let mut refused = Vec::new();
+async fn remove_denied(
+    context: &Context,
+    request: &mut DeleteTopicsRequest,
+    version: i16,
+) -> Vec<RequestedTopic> {
     if context.holds_on_cluster(Operation::Delete) {
-        return refused;
+        return Vec::new();
     }
 
-    let image = context.broker.metadata.image();
-    let mut is_allowed = |name: Option<&str>, id: Uuid| {
-        let Err(code) = check_forwarded(context, &image, name, id) else { return true };
-        refused.push(RequestedTopic { name: name.map(str::to_owned), id, result: Err(code.into()) });
-        false
-    };
-    request.topic_names.retain(|name| is_allowed(Some(name.as_str()), Uuid::nil()));
-    request.topics.retain(|topic| is_allowed(topic.name.as_ref().map(|name| name.as_str()), topic.topic_id));
-    refused
+    let mut topics = read(request.clone(), version);
+    refuse_duplicates(&mut topics);
+
+    // An id has to be resolved here, and the client may have it from the controller's answer a moment ago.
+    let metadata = &context.broker.metadata;
+    let by_id = topics.iter().filter(|topic| topic.result.is_ok() && topic.name.is_none());
+    let ids: Vec<Uuid> = by_id.map(|topic| topic.id).collect();
+    let has_ids = |image: &Image| ids.iter().all(|id| image.topics.by_id(*id).is_some());
+    metadata.wait_until(&context.broker.clock, NEW_TOPIC_WAIT_MS, has_ids).await;
+
+    let image = metadata.image();
+    let mut allowed = HashSet::new();
+    for topic in topics.iter_mut().filter(|topic| topic.result.is_ok()) {
+        match check_forwarded(context, &image, topic.name.as_deref(), topic.id) {
+            Ok(()) => _ = allowed.insert((topic.name.clone(), topic.id)),
+            Err(code) => topic.result = Err(code.into()),
+        }
+    }
+
+    request.topic_names.retain(|name| allowed.contains(&(Some(name.to_string()), Uuid::nil())));
+    request.topics.retain(|topic| {
+        let name = topic.name.as_ref().map(|name| name.to_string());
+        allowed.contains(&(name, topic.topic_id))
+    });
+    topics.retain(|topic| topic.result.is_err());
+    topics
 }
 
 /// The controller may know a topic that is not in this broker's image yet.
@@ -73,8 +96,6 @@ fn check_forwarded(context: &Context, image: &Image, name: Option<&str>, id: Uui
             }
             context.check_topic(Operation::Delete, name)
         }
-        // The controller rejects an entry that names no topic.
-        None if id.is_nil() => Ok(()),
         None => {
             let topic = image.topics.by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
             context.check_topic(Operation::Delete, &topic.name)
