@@ -28,22 +28,22 @@ const FLUSHED_WAL_BYTES: u64 = 4 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Remedy {
-    FreeByDeletingTopic,
-    FreeByDeletingRecords,
-    FreeByRetentionTime,
-    FreeByRetentionSize,
-    FreeByLocalRetention,
+    TopicDeletion,
+    RecordDeletion,
+    RetentionTime,
+    RetentionSize,
+    LocalRetention,
 }
 
 /// Retention by time is the most frequent one, as it is the runbook's example.
 pub const REMEDIES: [Remedy; 7] = [
-    Remedy::FreeByDeletingTopic,
-    Remedy::FreeByDeletingRecords,
-    Remedy::FreeByRetentionTime,
-    Remedy::FreeByRetentionTime,
-    Remedy::FreeByRetentionTime,
-    Remedy::FreeByRetentionSize,
-    Remedy::FreeByLocalRetention,
+    Remedy::TopicDeletion,
+    Remedy::RecordDeletion,
+    Remedy::RetentionTime,
+    Remedy::RetentionTime,
+    Remedy::RetentionTime,
+    Remedy::RetentionSize,
+    Remedy::LocalRetention,
 ];
 
 fn is_full(cluster: &Cluster, id: i32) -> bool {
@@ -78,9 +78,9 @@ impl Life {
     pub fn fill_disks(&mut self, cluster: &mut Cluster, id: i32) {
         // Records do not expire on a node whose clock is hours behind.
         let remedies = REMEDIES.into_iter().filter(|remedy| match remedy {
-            Remedy::FreeByDeletingTopic | Remedy::FreeByDeletingRecords | Remedy::FreeByRetentionSize => true,
-            Remedy::FreeByRetentionTime => !self.setup.clock_jumps,
-            Remedy::FreeByLocalRetention => !self.setup.clock_jumps && self.setup.tiering,
+            Remedy::TopicDeletion | Remedy::RecordDeletion | Remedy::RetentionSize => true,
+            Remedy::RetentionTime => !self.setup.clock_jumps,
+            Remedy::LocalRetention => !self.setup.clock_jumps && self.setup.tiering,
         });
         let remedy = self.random.pick(remedies);
         let mut victims = if self.random.one_in(4) { vec![id] } else { self.brokers(cluster) };
@@ -123,7 +123,7 @@ impl Life {
         for victim in victims {
             cluster.free_disk(victim);
         }
-        if remedy != Remedy::FreeByDeletingTopic {
+        if remedy != Remedy::TopicDeletion {
             self.settle(cluster);
             self.delete_filler(cluster);
         }
@@ -137,11 +137,11 @@ impl Life {
         let replicas = self.brokers(cluster).len();
         let min_isr = replicas.min(2).to_string();
         // Retention by size spares the newest records, and so the whole segment that has them.
-        let has_small_segments = self.random.one_in(4) || remedy == Remedy::FreeByRetentionSize;
+        let has_small_segments = self.random.one_in(4) || remedy == Remedy::RetentionSize;
         let segment_bytes = if has_small_segments { "4000000" } else { "1000000000" };
         let mut config =
             vec![(MIN_ISR, &*min_isr), ("segment.bytes", segment_bytes), ("segment.ms", "604800000")];
-        if remedy == Remedy::FreeByLocalRetention {
+        if remedy == Remedy::LocalRetention {
             config.push(("remote.storage.enable", "true"));
         }
         cluster.routes().create_topic(FILLER, 1, i16::try_from(replicas).expect("few brokers"), &config);
@@ -194,8 +194,8 @@ impl Life {
     fn apply_remedy(&mut self, cluster: &mut Cluster, remedy: Remedy, end: i64) {
         note(format!("{remedy:?}"), FILLER);
         match remedy {
-            Remedy::FreeByDeletingTopic => self.delete_filler(cluster),
-            Remedy::FreeByDeletingRecords => {
+            Remedy::TopicDeletion => self.delete_filler(cluster),
+            Remedy::RecordDeletion => {
                 let line = self.filler().delete_records(FILLER, end);
                 self.filler().is_changing = false;
                 // The command prints the error of a partition, and succeeds.
@@ -204,9 +204,9 @@ impl Life {
                     ensure(!output.contains("\terror: "), || output.clone())
                 });
             }
-            Remedy::FreeByRetentionTime => self.limit_filler(cluster, RETENTION, SHORT_RETENTION),
-            Remedy::FreeByRetentionSize => self.limit_filler(cluster, "retention.bytes", "1000000"),
-            Remedy::FreeByLocalRetention => {
+            Remedy::RetentionTime => self.limit_filler(cluster, RETENTION, SHORT_RETENTION),
+            Remedy::RetentionSize => self.limit_filler(cluster, "retention.bytes", "1000000"),
+            Remedy::LocalRetention => {
                 // The model keeps every record, as the bucket must have them.
                 let line = format!("configs --alter --topic {FILLER} --add-config local.retention.ms=1000");
                 insist(&line, &self.bootstrap(cluster));
