@@ -39,7 +39,7 @@ fn an_option_or_a_properties_file_wins_over_the_variable() {
     let provided = "--command-property 'bootstrap.servers=${env:B}' config.providers=env config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider";
     assert!(run(&broker, &format!("klamm producer-perf-test --topic p --num-records 1 --record-size 1 --throughput -1 {provided}")).0);
     assert!(run(&broker, "klamm transactions list -b $B && klamm help kafka-cluster").0);
-    let (is_ok, _, error) = run(&broker, "exec -a kafka-topics.sh $0 --list");
+    let (is_ok, _, error) = run(&broker, r#"exec -a kafka-topics.sh "$0" --list"#);
     assert!(!is_ok && error.contains("--bootstrap-server"), "Kafka's script has no default: {error}");
 }
 

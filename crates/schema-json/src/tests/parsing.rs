@@ -23,8 +23,9 @@ fn errors_name_the_place_and_the_fix() {
 #[test]
 fn a_file_is_never_read() {
     // A file that exists and is a valid schema.
-    let file = format!("file://{}/../../package.json", env!("CARGO_MANIFEST_DIR"));
-    let text = json!({"properties": {"a": {"$ref": file}}}).to_string();
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../package.json");
+    let file = url::Url::from_file_path(path).expect("an absolute path");
+    let text = json!({"properties": {"a": {"$ref": file.as_str()}}}).to_string();
     assert!(refusal(&text).to_string().contains("klamm fetches nothing"));
 
     let stored = JsonSchema::parse(&text, &[], Origin::Stored).expect("JSON");
