@@ -15,7 +15,7 @@ const BYTES_PER_TICK_MIN: u64 = 32 << 10;
 /// of the buffer is free, which takes a steady reader many ticks.
 const DOWNLOAD_CREDIT_BYTES_MAX: u64 = 4 << 20;
 const DOWNLOAD_CREDIT_BYTES_FIRST: u64 = 4 * BYTES_PER_TICK_MIN;
-/// A transfer that is in the way may go on if it will end within this many ticks.
+/// A transfer that blocks others may continue if it will finish within this many ticks.
 const REMAINING_TICKS_MAX: u64 = 3;
 
 /// Reason why a transfer has to give up its memory.
