@@ -132,7 +132,7 @@ impl Reservation {
     }
 
     /// True if others wait while this memory is outside the share of slow transfers.
-    pub fn is_in_the_way(&self) -> bool {
+    pub fn blocks_others(&self) -> bool {
         let usage = self.pool.usage.lock();
         usage.is_awaited && !self.is_slow.load(Ordering::Relaxed)
     }

@@ -2,12 +2,8 @@
 
 use kafka_protocol::protocol::StrBytes;
 
+pub(super) use crate::node::wire_text::text;
 use klamm_base::error::{ApiError, ErrorCode, wire_code};
-
-/// Converts a text to the codec's type.
-pub(super) fn text(text: impl Into<String>) -> StrBytes {
-    StrBytes::from_string(text.into())
-}
 
 /// Returns the error code, and a message if it differs from the code's default, which clients know (Kafka's
 /// `ApiError.fromThrowable`).

@@ -76,7 +76,7 @@ async fn accept_all(
                 accept(stream, peer, counts.opened(), &listener, &broker, &options).await;
             }
         };
-        run_until(serving, &mut withdrawal, |state| *state == Withdrawal::Confirmed).await;
+        run_until(serving, &mut withdrawal, |state| state.is_confirmed()).await;
         // A closed connection is the one signal on which every client asks another node for the metadata.
         options.stopping.cancel();
         let refusing = async {
@@ -84,7 +84,7 @@ async fn accept_all(
                 drop(sockets.accept().await);
             }
         };
-        run_until(refusing, &mut withdrawal, |state| *state != Withdrawal::Confirmed).await;
+        run_until(refusing, &mut withdrawal, |state| !state.is_confirmed()).await;
     }
 }
 

@@ -70,7 +70,7 @@ impl Pace {
             if credit_bytes.is_none() && reservation.is_needed() {
                 return Some(Lag::Stalled);
             }
-            if !ends_soon && reservation.is_in_the_way() {
+            if !ends_soon && reservation.blocks_others() {
                 return Some(Lag::Slow);
             }
         }

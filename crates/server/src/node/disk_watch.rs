@@ -23,16 +23,29 @@ const WRITE_TIMEOUTS: i64 = 10;
 /// Timeout of a request to another broker, and the pause between two rounds of them.
 const ASK_MS: i64 = 500;
 
-/// Progress of the withdrawal of a broker that cannot apply metadata.
+/// Progress of the withdrawal of a broker that cannot apply metadata, with the cause.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Withdrawal {
     /// The disk works, or no other broker can take over.
     #[default]
     None,
     /// The broker asks to be fenced.
-    Requested,
+    Requested(&'static str),
     /// Another broker has confirmed the fencing. The listeners close all connections.
-    Confirmed,
+    Confirmed(&'static str),
+}
+
+impl Withdrawal {
+    pub(crate) fn cause(self) -> Option<&'static str> {
+        match self {
+            Self::None => None,
+            Self::Requested(cause) | Self::Confirmed(cause) => Some(cause),
+        }
+    }
+
+    pub(crate) fn is_confirmed(self) -> bool {
+        matches!(self, Self::Confirmed(_))
+    }
 }
 
 /// Maintains [`BrokerHandles::withdrawal`]. Runs for ever; dropping the future stops it.
@@ -100,18 +113,18 @@ async fn until_recovered(broker: &BrokerHandles) {
     }
 }
 
-async fn withdraw(broker: &BrokerHandles, lifecycle: &BrokerLifecycle, cause: &str) -> Infallible {
+async fn withdraw(broker: &BrokerHandles, lifecycle: &BrokerLifecycle, cause: &'static str) -> Infallible {
     while !is_replaceable(broker).await {
         broker.clock.sleep_for(ASK_MS).await;
     }
-    set_withdrawal(broker, lifecycle, Withdrawal::Requested);
+    set_withdrawal(broker, lifecycle, Withdrawal::Requested(cause));
     klamm_base::error!("{cause}, leaving all partitions and clients to other nodes");
 
     // If the other disks are unwritable too, nobody learns of the fencing, and this broker keeps its clients.
     while !has_active_peer(broker, |active| !active.contains(&broker.node_id)).await {
         broker.clock.sleep_for(ASK_MS).await;
     }
-    set_withdrawal(broker, lifecycle, Withdrawal::Confirmed);
+    set_withdrawal(broker, lifecycle, Withdrawal::Confirmed(cause));
 
     std::future::pending().await
 }

@@ -25,6 +25,7 @@ mod service;
 pub(crate) mod share_offsets;
 mod start_error;
 pub mod upkeep;
+pub(crate) mod wire_text;
 
 pub use handles::BrokerHandles;
 pub use service::Service;

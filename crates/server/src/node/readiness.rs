@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 
 use super::cluster::vote;
-use super::disk_watch::Withdrawal;
 use super::{BrokerHandles, problems};
 use klamm_base::types::NodeId;
 use klamm_metadata::image::{BrokerImage, Image, NO_LEADER, PartitionImage};
@@ -61,10 +60,10 @@ impl Progress {
         }
         let health = broker.logs.store().health().borrow().clone();
         // The health explains a failure, but knows of a hang only later.
-        if *broker.withdrawal.borrow() != Withdrawal::None && !health.has_failed() {
-            let is_unreadable = broker.metadata.quorum().read_failures().borrow().any();
-            let cause =
-                if is_unreadable { "the metadata log is unreadable" } else { "the disk is not responding" };
+        let withdrawal = *broker.withdrawal.borrow();
+        if let Some(cause) = withdrawal.cause()
+            && !health.has_failed()
+        {
             return Some(cause.to_owned());
         }
         let lifecycle = self.lifecycle();

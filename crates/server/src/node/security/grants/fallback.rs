@@ -10,10 +10,11 @@ use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, CreateAclsRequest, DeleteAclsRequest};
 
-use super::requests::{alter_state, outcome, text};
+use super::requests::{alter_state, outcome};
 use super::{hashing, wait_until};
 use crate::node::BrokerHandles;
 use crate::node::cluster::discovery::authorizer_probe;
+use crate::node::wire_text::text;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::dynamic::ConfigOp;
 use klamm_metadata::Image;

@@ -2,9 +2,9 @@
 
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use kafka_protocol::protocol::StrBytes;
 
 use crate::node::BrokerHandles;
+use crate::node::wire_text::text;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_client::{ClientError, ControllerAnswer};
 use klamm_config::dynamic::ConfigOp;
@@ -20,10 +20,6 @@ fn unanswered(error: ClientError) -> ApiError {
 pub(super) fn outcome(answer: Result<impl ControllerAnswer, ClientError>) -> Result<(), ApiError> {
     let answer = answer.map_err(unanswered)?;
     ErrorCode::try_from_code(answer.error_code()).map_or(Ok(()), |code| Err(code.into()))
-}
-
-pub(super) fn text(text: &str) -> StrBytes {
-    StrBytes::from_string(text.to_owned())
 }
 
 /// Returns `None` if the controller does not know declarations, or does not take one from this node's principal.
