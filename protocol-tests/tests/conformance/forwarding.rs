@@ -1,13 +1,16 @@
 //! Requests that brokers forward to the active controller (KIP-590).
 
-use std::time::Instant;
+use std::pin::pin;
+use std::time::{Duration, Instant};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{
-    DescribeClusterRequest, DescribeClusterResponse, EnvelopeRequest, EnvelopeResponse, TopicName,
+    AlterConfigsRequest, DescribeClusterRequest, DescribeClusterResponse, EnvelopeRequest, EnvelopeResponse,
+    IncrementalAlterConfigsRequest, TopicName, alter_configs_request, incremental_alter_configs_request,
 };
 use kafka_protocol::protocol::StrBytes;
+use klamm_base::clock::Clock;
 use klamm_protocol::header::{decode_response_header, encode_request_header};
 use klamm_protocol::messages::{
     Body as _, CreateTopicsRequest, CreateTopicsResponse, MetadataRequest, Request,
@@ -15,6 +18,7 @@ use klamm_protocol::messages::{
 use protocol_tests::server::{Client, PATIENCE, PATIENCE_MS, Server, unique};
 
 const UNSUPPORTED_VERSION: i16 = 35;
+const NOT_CONTROLLER: i16 = 41;
 const INVALID_REQUEST: i16 = 42;
 const PRINCIPAL_DESERIALIZATION_FAILURE: i16 = 97;
 /// `User:ANONYMOUS` as encoded by `DefaultKafkaPrincipalBuilder`.
@@ -100,4 +104,43 @@ async fn a_broker_forwards_to_the_controller_and_sees_the_result() {
     assert_eq!((described.endpoint_type, controllers, described.controller_id.0), (2, vec![1], 1));
     broker.stop().await;
     controller.stop().await;
+}
+
+/// Advances the clock in steps of this size until the work is done.
+async fn advancing<T>(clock: &Clock, step_ms: i64, work: impl Future<Output = T>) -> T {
+    let mut work = pin!(work);
+    loop {
+        match tokio::time::timeout(Duration::from_millis(10), &mut work).await {
+            Ok(result) => return result,
+            Err(_) => clock.advance(step_ms),
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_change_that_a_broker_has_checked_gets_not_controller_if_there_is_none() {
+    const BROKER: i8 = 4;
+    const BROKER_LOGGER: i8 = 8;
+    let controller = Server::with(&[]).await;
+    let joins = ("controller.quorum.bootstrap.servers", controller.address());
+    let config = [("process.roles", "broker"), ("node.id", "2"), joins];
+    let clock = Clock::virtual_at(1_700_000_000_000);
+    let broker = advancing(&clock, 10, Box::pin(Server::with_clock(&config, clock.clone()))).await;
+    let mut client = broker.connect().await;
+    advancing(&clock, 10, controller.stop()).await;
+
+    let own = alter_configs_request::AlterConfigsResource::default().with_resource_name("2".into());
+    let request = AlterConfigsRequest::default().with_resources(vec![own.with_resource_type(BROKER)]);
+    let response = advancing(&clock, 1_000, client.call(2, &request)).await;
+    assert_eq!(response.responses[0].error_code, NOT_CONTROLLER);
+
+    let own =
+        incremental_alter_configs_request::AlterConfigsResource::default().with_resource_name("2".into());
+    let resources = [BROKER, BROKER_LOGGER].map(|kind| own.clone().with_resource_type(kind));
+    let request = IncrementalAlterConfigsRequest::default().with_resources(resources.into());
+    let response = advancing(&clock, 1_000, client.call(1, &request)).await;
+    let codes: Vec<i16> = response.responses.iter().map(|result| result.error_code).collect();
+    assert_eq!(codes, [NOT_CONTROLLER, 0]);
+
+    advancing(&clock, 1_000, broker.stop()).await;
 }

@@ -13,7 +13,6 @@ use crate::api::forward;
 use crate::api::outcome::{code_and_message, in_order};
 use crate::api::schemas::topic::{CLEANUP_POLICY, check_policy};
 use crate::api::tls_configs::{self, is_of_one_broker};
-use crate::node::cluster::forwarding;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::{BrokerConfig, dynamic};
 use klamm_metadata::Metadata;
@@ -47,18 +46,16 @@ pub(in crate::api) async fn handle(
     for (index, error) in check_tls(context, &request.resources).await.into_iter().rev() {
         refused.push(answer(request.resources.remove(index), &Err(error)));
     }
-    let mut responses = if request.resources.is_empty() {
-        Vec::new()
-    } else if forward::is_needed(context) {
-        forwarding::call(&context.broker, &forward::sender(context), &request, version).await.map_or_else(
-            |error| request.resources.iter().map(|one| answer(one.clone(), &Err(error.clone()))).collect(),
-            |response| response.responses,
-        )
+
+    let mut response = if request.resources.is_empty() {
+        AlterConfigsResponse::default()
+    } else if let Some(response) = forward::call(context, &request, version).await? {
+        response
     } else {
-        alter(&context.broker.metadata, request).await.responses
+        alter(&context.broker.metadata, request).await
     };
-    responses.extend(refused);
-    Ok(AlterConfigsResponse::default().with_responses(responses))
+    response.responses.extend(refused);
+    Ok(response)
 }
 
 fn stays_compact(resource: &AlterConfigsResource) -> bool {

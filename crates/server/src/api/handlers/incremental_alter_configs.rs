@@ -19,7 +19,6 @@ use crate::api::schemas::topic::{CLEANUP_POLICY, check_policy};
 use crate::api::tls_configs::{self, is_of_one_broker};
 use crate::api::{declaration, forward};
 use crate::node::BrokerHandles;
-use crate::node::cluster::forwarding;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::BrokerConfig;
 use klamm_config::dynamic::{self, ConfigOp, is_dynamic_tls, is_state, read_ops};
@@ -69,20 +68,18 @@ pub(in crate::api) async fn handle(
     let validate_only = request.validate_only;
     let mut levels = alter_levels(broker, loggers, validate_only).into_iter();
     request.resources = others;
-    let mut others = if request.resources.is_empty() {
-        Vec::new()
-    } else if forward::is_needed(context) {
-        forwarding::call(broker, &forward::sender(context), &request, version).await.map_or_else(
-            |error| request.resources.iter().map(|one| answer(one.clone(), &Err(error.clone()))).collect(),
-            |response| response.responses,
-        )
+
+    let mut response = if request.resources.is_empty() {
+        IncrementalAlterConfigsResponse::default()
+    } else if let Some(response) = forward::call(context, &request, version).await? {
+        response
     } else {
-        alter(&broker.metadata, request).await.responses
-    }
-    .into_iter();
+        alter(&broker.metadata, request).await
+    };
+
+    let mut others = std::mem::take(&mut response.responses).into_iter();
     let next = |logger| if logger { levels.next() } else { others.next() };
-    Ok(IncrementalAlterConfigsResponse::default()
-        .with_responses(order.into_iter().filter_map(next).chain(refused).collect()))
+    Ok(response.with_responses(order.into_iter().filter_map(next).chain(refused).collect()))
 }
 
 fn stays_compact(resource: &AlterConfigsResource) -> bool {
