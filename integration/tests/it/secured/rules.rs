@@ -168,7 +168,7 @@ fn expect_partial_results(bob: &mut Connection) {
     let payroll = listed.topics.iter().find(|topic| topic.name.as_ref() == Some(&names[1])).expect("a topic");
     let by_id = DeleteTopicState::default().with_name(None).with_topic_id(payroll.topic_id);
     let deleted = bob.call(6, &DeleteTopicsRequest::default().with_topics(vec![by_id])).expect("a response");
-    assert_eq!(deleted.responses[0].error_code, DENIED);
+    assert_eq!((deleted.responses[0].error_code, &deleted.responses[0].name), (DENIED, &payroll.name));
 
     let deleted =
         bob.call(5, &DeleteTopicsRequest::default().with_topic_names(names.into())).expect("a response");

@@ -4,6 +4,7 @@
 //! be read any more when the response is sent.
 
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use uuid::Uuid;
@@ -14,7 +15,7 @@ use crate::api::schemas::topic::check_deletion;
 use crate::api::{forward, throttle};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_metadata::command::PartitionQuota;
-use klamm_metadata::{Image, Metadata};
+use klamm_metadata::{Image, Metadata, TopicImage};
 use klamm_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 use klamm_security::acl::{Operation, ResourceType};
 
@@ -34,16 +35,13 @@ pub(in crate::api) async fn handle(
     mut request: DeleteTopicsRequest,
     version: i16,
 ) -> Result<DeleteTopicsResponse, Disconnect> {
-    if !forward::is_needed(context) {
-        return Ok(delete_here(context, request, version).await);
-    }
-
     let refused = remove_denied(context, &mut request, version).await;
     let mut response = match forward::call(context, &request, version).await? {
         Some(response) => response,
         None => delete_here(context, request, version).await,
     };
     response.responses.extend(refused.into_iter().map(answer));
+    name_denied_topics(context, &mut response);
     Ok(response)
 }
 
@@ -53,7 +51,7 @@ async fn remove_denied(
     request: &mut DeleteTopicsRequest,
     version: i16,
 ) -> Vec<RequestedTopic> {
-    if context.holds_on_cluster(Operation::Delete) {
+    if !forward::is_needed(context) || context.holds_on_cluster(Operation::Delete) {
         return Vec::new();
     }
 
@@ -70,7 +68,8 @@ async fn remove_denied(
     let image = metadata.image();
     let mut allowed = HashSet::new();
     for topic in topics.iter_mut().filter(|topic| topic.result.is_ok()) {
-        match check_forwarded(context, &image, topic.name.as_deref(), topic.id) {
+        let found = find(&image, topic).ok().map(|found| &*found.name);
+        match authorize(context, topic.name.as_deref(), found) {
             Ok(()) => _ = allowed.insert((topic.name.clone(), topic.id)),
             Err(code) => topic.result = Err(code.into()),
         }
@@ -85,20 +84,33 @@ async fn remove_denied(
     topics
 }
 
-/// The controller may know a topic that is not in this broker's image yet.
-fn check_forwarded(context: &Context, image: &Image, name: Option<&str>, id: Uuid) -> Result<(), ErrorCode> {
-    match name {
-        Some(name) => {
-            context.check_topic(Operation::Describe, name)?;
-            let is_unknown = image.topics.get(name).is_none();
-            if is_unknown && !context.may_silently(Operation::Delete, ResourceType::Topic, name) {
-                return Err(ErrorCode::UnknownTopicOrPartition);
-            }
-            context.check_topic(Operation::Delete, name)
-        }
-        None => {
-            let topic = image.topics.by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
-            context.check_topic(Operation::Delete, &topic.name)
+/// Checks a client without DELETE on the cluster, given a topic's name in the request and in this node's metadata.
+fn authorize(context: &Context, name: Option<&str>, found: Option<&str>) -> Result<(), ErrorCode> {
+    let Some(name) = name else {
+        return context.check_topic(Operation::Delete, found.ok_or(ErrorCode::UnknownTopicId)?);
+    };
+
+    // By name, nobody learns whether a hidden topic exists.
+    context.check_topic(Operation::Describe, name)?;
+    if found.is_some() {
+        return context.check_topic(Operation::Delete, name);
+    }
+
+    // The controller may know a topic that this node does not.
+    let may_delete = context.may_silently(Operation::Delete, ResourceType::Topic, name);
+    may_delete.then_some(()).ok_or(ErrorCode::UnknownTopicOrPartition)
+}
+
+/// Adds the name to the denial of an id, if the client may describe that topic.
+fn name_denied_topics(context: &Context, response: &mut DeleteTopicsResponse) {
+    let image = context.broker.metadata.image();
+    for result in &mut response.responses {
+        if result.error_code == ErrorCode::TopicAuthorizationFailed.code()
+            && result.name.is_none()
+            && let Some(topic) = image.topics.by_id(result.topic_id)
+            && context.may_silently(Operation::Describe, ResourceType::Topic, &topic.name)
+        {
+            result.name = Some(text(&*topic.name).into());
         }
     }
 }
@@ -106,18 +118,10 @@ fn check_forwarded(context: &Context, image: &Image, name: Option<&str>, id: Uui
 async fn delete_here(context: &Context, request: DeleteTopicsRequest, version: i16) -> DeleteTopicsResponse {
     let quota = throttle::partition_quota(context, version >= STRICT_SINCE);
     let may_all = context.holds_on_cluster(Operation::Delete);
-    let authorize = |name: Option<&str>, found: Option<&str>| match (name, found) {
-        _ if may_all => Ok(()),
-        // By name, nobody learns whether a hidden topic exists.
-        (Some(name), found) => {
-            context.check_topic(Operation::Describe, name)?;
-            found.map_or(Ok(()), |name| context.check_topic(Operation::Delete, name))
-        }
-        (None, Some(found)) => context.check_topic(Operation::Delete, found),
-        (None, None) => Ok(()),
-    };
     let check = |name: Option<&str>, found: Option<&str>| {
-        authorize(name, found)?;
+        if !may_all {
+            authorize(context, name, found)?;
+        }
         found.map_or(Ok(()), |found| check_deletion(context, found))
     };
     delete(&context.broker.metadata, request, version, quota, &check).await
@@ -208,15 +212,19 @@ fn refuse_duplicates(topics: &mut Vec<RequestedTopic>) {
     });
 }
 
+fn find<'a>(image: &'a Image, topic: &RequestedTopic) -> Result<&'a Arc<TopicImage>, ErrorCode> {
+    match &topic.name {
+        Some(name) => image.topics.get(name).ok_or(ErrorCode::UnknownTopicOrPartition),
+        None => image.topics.by_id(topic.id).ok_or(ErrorCode::UnknownTopicId),
+    }
+}
+
 /// Finds the id of each name and the name of each id.
 fn resolve(image: &Image, topics: &mut [RequestedTopic], check: Check<'_>) {
     let mut by_id: HashMap<Uuid, usize> = HashMap::new();
     let mut twice = Vec::new();
     for (at, topic) in topics.iter_mut().enumerate().filter(|(_, topic)| topic.result.is_ok()) {
-        let found = match &topic.name {
-            Some(name) => image.topics.get(name).ok_or(ErrorCode::UnknownTopicOrPartition),
-            None => image.topics.by_id(topic.id).ok_or(ErrorCode::UnknownTopicId),
-        };
+        let found = find(image, topic);
         let name = found.as_ref().ok().map(|found| &*found.name);
         if let Err(error) = check(topic.name.as_deref(), name) {
             topic.result = Err(error);
