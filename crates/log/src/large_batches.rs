@@ -64,7 +64,7 @@ impl LargeBatches {
         Arc::new(Self { pool: MemoryPool::new(bytes_max), leases: Mutex::default(), leased: Notify::new() })
     }
 
-    /// Reads a partition; `None` if no memory became free in time.
+    /// Reads a partition; `None` if no memory became free in time. A response that has a lease does not wait for another.
     ///
     /// # Errors
     /// Those of [`Partition::read`].
@@ -74,7 +74,7 @@ impl LargeBatches {
         wanted: LargeRead,
     ) -> Result<Option<LeasedRead>, ApiError> {
         let LargeRead { offset, budget, upto, free_bytes, leased_bytes } = wanted;
-        let mut next_turn = pin!(Arc::clone(&self.pool).turn(leased_bytes));
+        let mut next_turn = pin!(self.turn(leased_bytes));
         let mut deadline = pin!(tokio::time::sleep(WAIT_MAX));
         let turn = loop {
             let leased = self.leased.notified();
@@ -94,6 +94,7 @@ impl LargeBatches {
                 () = leased => {}
             }
         };
+        let Some(turn) = turn else { return Ok(None) };
 
         if let Some(read) = log.read_memory_within(offset, budget, upto)? {
             return Ok(Some(self.lease(read, free_bytes, &turn)));
@@ -107,6 +108,11 @@ impl LargeBatches {
             Ok(Some(this.lease(read, free_bytes, &turn)))
         });
         reading.await.unwrap_or_else(|_| Err(ErrorCode::KafkaStorageError.into()))
+    }
+
+    async fn turn(&self, leased_bytes: usize) -> Option<Turn> {
+        let pool = Arc::clone(&self.pool);
+        if leased_bytes == 0 { Some(pool.turn().await) } else { pool.turn_if_room(leased_bytes).await }
     }
 
     fn find(&self, batch: &Bytes) -> Option<Arc<BatchLease>> {

@@ -29,8 +29,10 @@ pub struct MemoryPool {
     bytes_max: usize,
     usage: Mutex<Usage>,
     /// Held by the first transfer that waits. The lock is fair, so none starves.
+    line: tokio::sync::Mutex<()>,
+    /// Held from the check for memory until its reservation, but never during a wait for memory.
     turn: Arc<tokio::sync::Mutex<()>>,
-    /// Only the first transfer of each queue waits for the turn, so a crowd of slow clients delays mostly its own kind.
+    /// Only the first transfer of each queue joins the line, so a crowd of slow clients delays mostly its own kind.
     queues: [tokio::sync::Mutex<()>; QUEUES],
     freed: Notify,
 }
@@ -49,6 +51,7 @@ impl MemoryPool {
         Arc::new(Self {
             bytes_max,
             usage: Mutex::default(),
+            line: tokio::sync::Mutex::default(),
             turn: Arc::default(),
             queues: std::array::from_fn(|_| tokio::sync::Mutex::default()),
             freed: Notify::new(),
@@ -59,18 +62,27 @@ impl MemoryPool {
     pub async fn reserve(self: Arc<Self>, bytes: usize, was_fast: bool) -> Reservation {
         let queue = if was_fast { 0 } else { (usize::BITS - bytes.leading_zeros()) as usize };
         let _first = self.queues[queue].lock().await;
-        Arc::clone(&self).turn(0).await.reserve(bytes)
+        Arc::clone(&self).turn().await.reserve(bytes)
     }
 
-    /// Waits until memory is left, and keeps it from others until the size is known. `held_bytes` is what the caller
-    /// has reserved already, for which it must not wait.
-    pub(crate) async fn turn(self: Arc<Self>, held_bytes: usize) -> Turn {
-        let guard = Arc::clone(&self.turn).lock_owned().await;
-        while !self.has_room(held_bytes) {
+    /// Waits until memory is left, and keeps it from others until the size is known.
+    pub(crate) async fn turn(self: Arc<Self>) -> Turn {
+        let _first = self.line.lock().await;
+        loop {
+            if let Some(turn) = Arc::clone(&self).turn_if_room(0).await {
+                return turn;
+            }
+
             let _waiting = Waiting::begin(&self);
             self.freed.notified().await;
         }
-        Turn { pool: self, _guard: guard }
+    }
+
+    /// Like [`Self::turn`] for a caller that has reserved `held_bytes`, which do not count. It must not wait for
+    /// memory, because those in line may be waiting for its own.
+    pub(crate) async fn turn_if_room(self: Arc<Self>, held_bytes: usize) -> Option<Turn> {
+        let guard = Arc::clone(&self.turn).lock_owned().await;
+        self.has_room(held_bytes).then_some(Turn { pool: self, _guard: guard })
     }
 
     fn has_room(&self, held_bytes: usize) -> bool {
@@ -238,10 +250,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_transfer_does_not_wait_for_its_own_memory() {
+    async fn a_transfer_that_holds_memory_never_waits_for_more() {
         let pool = MemoryPool::new(100);
+        let _other = reserve(&pool, 50).await;
         let _held = reserve(&pool, 900).await;
-        assert!(Arc::clone(&pool).turn(0).now_or_never().is_none());
-        assert!(pool.turn(900).now_or_never().is_some());
+        let mut waiting = reserve(&pool, 1);
+        assert!(waiting.as_mut().now_or_never().is_none());
+
+        let has_turn =
+            |held_bytes| Arc::clone(&pool).turn_if_room(held_bytes).now_or_never().map(|turn| turn.is_some());
+        assert_eq!([has_turn(900), has_turn(50)], [Some(true), Some(false)]);
     }
 }

@@ -87,6 +87,25 @@ async fn only_readers_of_other_large_batches_wait_for_memory() {
     assert!(next.unwrap().read.len() > LARGE_BYTES);
 }
 
+#[tokio::test]
+async fn a_response_with_a_lease_does_not_queue_behind_a_reader_that_waits_for_it() {
+    let world = World::new();
+    let partition = filled(&world, &[LARGE_BYTES; 3]).await;
+    let batches = LargeBatches::new(LARGE_BYTES);
+    tokio::time::pause();
+    let first = read(&batches, &partition, 0).await.unwrap();
+
+    let response = async {
+        let budget = ReadBudget::new(1_000, true);
+        let leased_bytes = first.read.len();
+        let wanted = LargeRead { offset: 1, budget, upto: UPTO, free_bytes: 1_000, leased_bytes };
+        assert!(batches.read(&partition, wanted).await.unwrap().is_some());
+        drop(first);
+    };
+    let (other, ()) = tokio::join!(biased; read(&batches, &partition, 2), response);
+    assert!(other.is_some(), "the other reader has timed out");
+}
+
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_large_batch_of_an_earlier_process_is_verified_for_sendfile() {
