@@ -1,6 +1,7 @@
 //! The tagged fields that klamm adds to Kafka's messages.
 
 pub const ACTIVITY: u16 = u16::from_be_bytes(*b"ka");
+pub const AUTHORIZER: u16 = u16::from_be_bytes(*b"kz");
 pub const BACKUP: u16 = u16::from_be_bytes(*b"kb");
 pub const DECLARATION: u16 = u16::from_be_bytes(*b"kd");
 pub const IMPERSONATION: u16 = u16::from_be_bytes(*b"kl");
@@ -9,8 +10,9 @@ pub const OFFSETS_ONLY: u16 = u16::from_be_bytes(*b"ko");
 pub const REGISTRY: u16 = u16::from_be_bytes(*b"ks");
 
 /// API, tag and purpose, for the manual.
-pub const ALL: [(&str, u16, &str); 7] = [
+pub const ALL: [(&str, u16, &str); 8] = [
     ("ApiVersions", IMPERSONATION, "impersonation of a user by a node"),
+    ("DescribeAcls", AUTHORIZER, "a node asks the active controller for its dry run and its super users"),
     (
         "DescribeCluster",
         ACTIVITY,

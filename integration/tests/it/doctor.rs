@@ -28,17 +28,24 @@ fn has(shown: &str, texts: &[&str]) {
 }
 
 #[test]
-fn a_dedicated_controller_without_an_authorizer_is_named() {
-    let layout = Layout { roles: vec!["controller"], ..Layout::one(Kind::Klamm) };
-    let mut cluster = Cluster::prepare(layout.with_extra_nodes(1, Kind::Klamm, "broker"));
-    cluster.node_mut(2).options =
-        ["--allow=*: all", "--override=super.users=User:ANONYMOUS"].map(str::to_owned).into();
-    cluster.launch_all(2);
+fn a_dedicated_controller_that_enforces_no_acls_is_named() {
+    let enforcing = ["--allow=*: all", "--override=super.users=User:ANONYMOUS"];
+    let dry_run = [&enforcing[..], &["--override=klamm.acl.dry.run=true"]].concat();
 
-    cluster.until("doctor's warning", |cluster| {
-        let output = Command::new(binary()).args(["doctor", &cluster.node(2).address()]).output().ok()?;
-        String::from_utf8_lossy(&output.stdout).contains("Controller 1 has no authorizer").then_some(())
-    });
+    for (options, warning) in
+        [(Vec::new(), "Controller 1 has no authorizer"), (dry_run, "Controller 1 is in a dry run")]
+    {
+        let layout = Layout { roles: vec!["controller"], ..Layout::one(Kind::Klamm) };
+        let mut cluster = Cluster::prepare(layout.with_extra_nodes(1, Kind::Klamm, "broker"));
+        cluster.node_mut(1).options = options.into_iter().map(str::to_owned).collect();
+        cluster.node_mut(2).options = enforcing.map(str::to_owned).into();
+        cluster.launch_all(2);
+
+        cluster.until(warning, |cluster| {
+            let output = Command::new(binary()).args(["doctor", &cluster.node(2).address()]).output().ok()?;
+            String::from_utf8_lossy(&output.stdout).contains(warning).then_some(())
+        });
+    }
 }
 
 #[test]

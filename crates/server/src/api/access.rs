@@ -35,6 +35,13 @@ impl Context {
         self.access().is_some_and(|access| !access.is_dry_run())
     }
 
+    /// True if the last active controller has the client in `super.users`.
+    pub(super) fn is_super_user_of_controller(&self) -> bool {
+        let Some(access) = self.access() else { return false };
+        let controller = access.controller.lock();
+        controller.as_ref().is_some_and(|controller| controller.is_super_user(self.connection.principal()))
+    }
+
     /// False while the ACLs that decide about the client are not loaded.
     pub(super) fn can_be_authorized(&self) -> bool {
         self.connection.is_internal() || self.broker.can_authorize(self.connection.principal())

@@ -1,7 +1,9 @@
 //! Forwarding of requests to the active controller: they are wrapped in an Envelope (58), and the client gets the
 //! controller's response (KIP-590, Kafka's `ForwardingManager`).
 //!
-//! The controller may have no authorizer, or be in a dry run. So a broker that enforces ACLs forwards only what they allow.
+//! The controller may have no authorizer, or be in a dry run. So a broker that enforces ACLs forwards only what they allow,
+//! and the requests of the controller's super users. That a controller enforces ACLs is not enough: after an election, the
+//! request goes to the next one.
 //!
 //! If the controller cannot be reached in time, the request is handled on this broker, which returns
 //! NOT_CONTROLLER. Clients retry after that error.
@@ -28,7 +30,7 @@ pub(super) fn is_needed(context: &Context) -> bool {
 /// True if this broker's ACLs allow every request of the API. Otherwise the handler runs here: it refuses what they deny,
 /// and passes the rest to [`call`].
 pub(super) fn is_authorized(context: &Context, api: &ApiEntry) -> bool {
-    if !context.enforces_acls() {
+    if !context.enforces_acls() || context.is_super_user_of_controller() {
         return true;
     }
     let requirements = api.branches.iter().flat_map(|branch| branch.requirements);

@@ -64,6 +64,7 @@ pub fn of_cluster(broker: &BrokerHandles, sees: Sees<'_>) -> Vec<Finding> {
     }
     if sees(ResourceType::Cluster, CLUSTER) {
         problems.extend(broker.activity.voters.lock().findings(|id| image.brokers.contains_key(&id)));
+        problems.extend(unenforcing_controller(broker, &image));
         let running = image.brokers.values().filter(|one| !one.fenced);
         problems.extend(running.filter_map(|one| listener_names::missing(&image, one.id, &one.endpoints)));
     }
@@ -373,6 +374,12 @@ fn of_security(broker: &BrokerHandles, problems: &mut Vec<Finding>) {
              includes unwanted clients, and lacks those that have been idle, which would be denied.",
         ));
     }
+}
+
+/// A controller that is also a broker reports that itself.
+fn unenforcing_controller(broker: &BrokerHandles, image: &Image) -> Option<Finding> {
+    let controller = broker.access.as_ref()?.controller.lock();
+    controller.as_ref().filter(|controller| !image.brokers.contains_key(&controller.id))?.finding()
 }
 
 pub(super) fn unenforced_acls(broker: &BrokerHandles) -> Option<Finding> {

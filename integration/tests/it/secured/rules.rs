@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use integration::cluster::{Cluster, Kind, Layout};
 use integration::wire::Connection;
 use integration::{Klamm, until};
@@ -11,7 +12,7 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
 use kafka_protocol::messages::{
     CreateDelegationTokenRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
-    IncrementalAlterConfigsRequest, MetadataRequest, TopicName,
+    DescribeAclsRequest, IncrementalAlterConfigsRequest, MetadataRequest, TopicName,
 };
 use tempfile::TempDir;
 
@@ -135,6 +136,33 @@ fn a_broker_applies_its_acls_to_what_it_forwards_to_a_controller_that_enforces_n
         expect_partial_results(&mut bob);
         assert_eq!(topics(&first, "admin"), "news payroll");
         run(&second, "admin", "topics --delete --topic news").expect("a deletion");
+    }
+}
+
+#[test]
+fn a_broker_forwards_the_requests_of_a_super_user_of_the_controller() {
+    const EVE: &str = "--user=eve:secret";
+    const AUTHORIZER_TAG: i32 = 27_514;
+    let site = Site::new();
+    let rules = [ADMIN, EVE, "--allow=eve: describe cluster"];
+    let first = site.start("1", &[&rules[..], &["--override=super.users=User:bob"]].concat());
+    let second = site.join("2", &first, &rules);
+
+    let grant = "acls --add --allow-principal User:carol --operation Read --topic news";
+    until("bob's first request", PATIENCE, || run(&second, "bob", "metadata-quorum describe --status").ok());
+    run(&second, "bob", "topics --create --topic other").expect("a creation");
+    run(&second, "eve", "topics --create --topic third").expect_err("a denial");
+    run(&second, "eve", grant).expect_err("a denial");
+
+    for (user, is_told) in [("admin", true), ("eve", false)] {
+        let mut connection = Connection::open(first.bootstrap()).expect("a connection");
+        assert_eq!(log_in(&mut connection, user, "secret").expect("a login"), 0);
+        let request = DescribeAclsRequest::default().with_unknown_tagged_field(AUTHORIZER_TAG, Bytes::new());
+        let response = connection.call(3, &request).expect("a response");
+        assert_eq!(
+            (response.error_code, response.unknown_tagged_fields.contains_key(&AUTHORIZER_TAG)),
+            (0, is_told)
+        );
     }
 }
 

@@ -1,4 +1,6 @@
 //! DescribeAcls (29): lists the access control lists that a filter selects, by resource.
+//!
+//! With a tagged field, another node asks for the mode of the authorizer.
 
 use std::collections::BTreeMap;
 
@@ -6,9 +8,11 @@ use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeA
 
 use crate::api::context::{Context, Disconnect};
 use crate::api::outcome::text;
+use crate::node::security::controller_access::AuthorizerMode;
 use klamm_base::error::{ErrorCode, sentence};
 use klamm_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
-use klamm_security::acl::{Acl, AclFilter, Operation, WireFilter};
+use klamm_protocol::tags::AUTHORIZER;
+use klamm_security::acl::{Acl, AclFilter, CLUSTER, Operation, ResourceType, WireFilter};
 
 pub(in crate::api) async fn handle(
     context: &Context,
@@ -48,7 +52,29 @@ pub(in crate::api) async fn handle(
             .with_pattern_type(pattern_type)
             .with_acls(acls)
     });
-    Ok(DescribeAclsResponse::default().with_resources(resources.collect()))
+    let mut response = DescribeAclsResponse::default().with_resources(resources.collect());
+
+    if request.unknown_tagged_fields.contains_key(&AUTHORIZER.into())
+        && let Some(mode) = authorizer_mode(context)
+    {
+        let field = serde_json::to_vec(&mode).map_err(|error| Disconnect::unencodable(error.to_string()))?;
+        response.unknown_tagged_fields.insert(AUTHORIZER.into(), field.into());
+    }
+    Ok(response)
+}
+
+/// `super.users` is sensitive. Only nodes learn it, which can forward requests in any name anyway.
+fn authorizer_mode(context: &Context) -> Option<AuthorizerMode> {
+    if context.broker.access.as_ref()?.is_dry_run() {
+        return Some(AuthorizerMode::DryRun);
+    }
+    if !context.may_silently(Operation::ClusterAction, ResourceType::Cluster, CLUSTER) {
+        return None;
+    }
+
+    let config = context.broker.metadata.broker_config();
+    let super_users = config.layers.statics.get("super.users").cloned().unwrap_or_default();
+    Some(AuthorizerMode::Enforcing { super_users })
 }
 
 fn description(acl: &Acl) -> AclDescription {

@@ -7,6 +7,7 @@ use tokio_util::task::TaskTracker;
 use super::standing::{self, Holder, Mismatch, Start};
 use super::voter_watch::{self, Unknown};
 use super::{other_leader, retirement};
+use crate::node::security::controller_access;
 use crate::node::{BrokerHandles, StartError};
 use klamm_activity::problems::{Finding, Kind};
 use klamm_base::clock::MonotonicClock as _;
@@ -62,6 +63,7 @@ pub async fn claim(handles: &Arc<BrokerHandles>, tasks: &TaskTracker) -> Result<
         tasks.spawn(stopping.clone().run_until_cancelled_owned(retire_when_replaced(Arc::clone(handles))));
     }
     tasks.spawn(stopping.clone().run_until_cancelled_owned(voter_watch::run(Arc::clone(handles))));
+    tasks.spawn(stopping.clone().run_until_cancelled_owned(controller_access::run(Arc::clone(handles))));
     tasks.spawn(
         stopping.clone().run_until_cancelled_owned(other_leader::retire_when_replaced(Arc::clone(handles))),
     );

@@ -1,10 +1,8 @@
-//! Asks the leader which voters run, and whether it has an authorizer. The metadata says only which brokers run, and doctor
-//! reaches no dedicated controller.
+//! Asks the leader which voters run. The metadata says only which brokers run, and doctor reaches no dedicated controller.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::discovery::authorizer_probe;
 use super::vote;
 use crate::node::BrokerHandles;
 use klamm_activity::problems::{Finding, Kind};
@@ -34,23 +32,12 @@ pub(super) async fn ask(handles: &BrokerHandles, timeout_ms: i64) -> Result<Memb
     Ok(Members::of(&quorum, timeout_ms))
 }
 
-/// Returns the active controller if it lacks the authorizer that this node has.
-async fn leader_without_authorizer(handles: &BrokerHandles, timeout_ms: i64) -> Option<NodeId> {
-    handles.access.as_ref()?;
-    let leader = handles.metadata.leader()?;
-    let response = handles.controller.call(authorizer_probe(), 2..=3, timeout_ms).await.ok()?;
-
-    let is_missing = response.error_code == ErrorCode::SecurityDisabled.code();
-    (is_missing && handles.metadata.leader() == Some(leader)).then_some(leader)
-}
-
 /// What the leader has last said.
 #[derive(Default)]
 pub(crate) struct Watched {
     pub(super) members: Members,
     /// Voters that two answers in a row have missed, as a new leader has not heard from every voter yet.
     down: BTreeSet<NodeId>,
-    without_authorizer: Option<NodeId>,
 }
 
 impl Watched {
@@ -77,18 +64,7 @@ impl Watched {
             let cause = format!("Controller {id} {state}, so the quorum survives fewer failures.");
             Kind::VoterDown.found(cause, fix).titled(format!("Controller {id} does not vote"))
         };
-        let mut findings: Vec<_> =
-            self.down.iter().copied().filter(|id| !is_broker(*id)).map(finding).collect();
-
-        if let Some(id) = self.without_authorizer.filter(|id| !is_broker(*id)) {
-            let cause =
-                format!("Controller {id} has no authorizer, so it allows every request on its own listener.");
-            let fix = "Restart each dedicated controller with the cluster's `--allow` options, or its `authorizer.class.name`.";
-            findings.push(
-                Kind::AclsUnenforced.found(cause, fix).titled(format!("Controller {id} enforces no ACLs")),
-            );
-        }
-        findings
+        self.down.iter().copied().filter(|id| !is_broker(*id)).map(finding).collect()
     }
 }
 
@@ -101,11 +77,7 @@ pub(super) async fn run(handles: Arc<BrokerHandles>) {
         }
         let timeout_ms = metadata.broker_config().broker_session_timeout_ms.into();
         match ask(&handles, timeout_ms).await {
-            Ok(members) => {
-                watched.lock().update(members);
-                let leader = leader_without_authorizer(&handles, timeout_ms).await;
-                watched.lock().without_authorizer = leader;
-            }
+            Ok(members) => watched.lock().update(members),
             Err(Unknown::NoAnswer) => watched.lock().down.clear(),
             // More attempts would keep the alert about denied requests firing.
             Err(Unknown::Denied) => {

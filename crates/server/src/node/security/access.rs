@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use parking_lot::Mutex;
 
+use super::controller_access::ControllerAccess;
 use klamm_security::acl::ResourceType;
 use klamm_security::authorizer::{Authorizer, Rule};
 use klamm_security::denials::{Action, Circumstances, Denial, Denials};
@@ -18,12 +19,20 @@ pub struct Access {
     is_dry_run: bool,
     denials: Mutex<Denials>,
     denied: AtomicI64,
+    /// How the active controller authorizes, if that is another node and has told.
+    pub(crate) controller: Mutex<Option<ControllerAccess>>,
 }
 
 impl Access {
     /// Creates the authorizer. With a dry run, denied requests are logged and served.
     pub(crate) fn new(authorizer: Authorizer, is_dry_run: bool) -> Self {
-        Self { authorizer, is_dry_run, denials: Mutex::default(), denied: AtomicI64::new(0) }
+        Self {
+            authorizer,
+            is_dry_run,
+            denials: Mutex::default(),
+            denied: AtomicI64::new(0),
+            controller: Mutex::default(),
+        }
     }
 
     /// Denials since the start, the latest first.

@@ -7,6 +7,7 @@ mod authorization;
 pub(crate) mod authorizer;
 pub(crate) mod bearer;
 pub mod certificates;
+pub(crate) mod controller_access;
 pub mod grants;
 pub mod listener;
 mod login_pool;
