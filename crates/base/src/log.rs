@@ -15,6 +15,7 @@ const BYTES_MAX: usize = 128;
 /// modules log under `klamm::api`, `klamm::broker` and `klamm::net`.
 const REPLACED: &[(&str, &str)] = &[
     ("klamm_base", "klamm"),
+    ("klamm_metadata::follow::changes", "klamm::metadata::follow"),
     ("klamm_seed", "klamm::tools::seed"),
     ("klamm_server::api::handlers::", "klamm::api::"),
     ("klamm_server::node::cluster::auto_create", "klamm::api::auto_create"),
@@ -112,6 +113,15 @@ macro_rules! debug {
 #[macro_export]
 macro_rules! info {
     ($($event:tt)+) => { $crate::event!(INFO, $($event)+) };
+}
+
+/// Logs at the level INFO if the first argument is true, and else at DEBUG. The default log has only what its reader may
+/// act on, and some events are routine on a single node or for a single consumer.
+#[macro_export]
+macro_rules! info_if {
+    ($is_notable:expr, $($event:tt)+) => {
+        if $is_notable { $crate::event!(INFO, $($event)+) } else { $crate::event!(DEBUG, $($event)+) }
+    };
 }
 
 /// Like `tracing::warn!`.

@@ -326,7 +326,7 @@ pub(super) fn serve(
         all if all == bound.len() => (connections, 0),
         _ => (connections / 8, connections - connections / 8),
     };
-    klamm_base::info!(open_files = descriptors.limit, connections, "connection limit");
+    klamm_base::debug!(open_files = descriptors.limit, connections, "connection limit");
     let options = NetOptions {
         request_bytes_max: usize::try_from(config.socket_request_max_bytes).unwrap_or(0),
         idle_ms_max: config.connections_max_idle_ms,

@@ -8,7 +8,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use klamm_base::{info, warn};
+use klamm_base::{debug, warn};
 
 use super::journal::{PartitionJournal, Persistent, RecordError, StoredRecord};
 use super::{Core, Loaded};
@@ -86,7 +86,7 @@ fn replay<C: Persistent>(
     }
     if count > 0 {
         let (from, to) = (range.start, range.end);
-        info!(partition = partition.name(), from, to, batches = count, "coordinator log replayed");
+        debug!(partition = partition.name(), from, to, batches = count, "coordinator log replayed");
     }
     Ok(())
 }

@@ -15,7 +15,7 @@ use std::any::Any;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
-use klamm_base::{error, info, warn};
+use klamm_base::{error, info_if, warn};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
@@ -283,7 +283,12 @@ impl<C: Core> Task<C> {
                 Ok(Ok(loaded)) => {
                     let now_ms = clock.monotonic_ms();
                     self.options.load_times.add(now_ms.get(), now_ms - began_ms);
-                    info!(partition = name, took_ms = now_ms - began_ms, "coordinator state loaded");
+                    info_if!(
+                        now_ms - began_ms >= LOAD_WAIT_MS,
+                        partition = name,
+                        took_ms = now_ms - began_ms,
+                        "coordinator state loaded"
+                    );
                     return Some(loaded);
                 }
                 Ok(Err(error)) => error!(partition = name, %error, "cannot load coordinator state"),

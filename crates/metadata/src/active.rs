@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
-use klamm_base::{error, info};
+use klamm_base::{debug, error};
 use rand::rngs::StdRng;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -197,7 +197,7 @@ impl ControllerTask {
 
     /// Becomes the active controller, and appends its first records.
     fn activate(&mut self, lead: Arc<LeadershipStart>) {
-        info!(epoch = lead.epoch, next_offset = lead.next_offset, "controller became active");
+        debug!(epoch = lead.epoch, next_offset = lead.next_offset, "controller became active");
         let registration = self.registration.take();
         let is_first = registration.is_some();
         let mut soft = SoftState::activate(&lead.image, &self.settings, self.clock.steady_ms());
@@ -215,7 +215,7 @@ impl ControllerTask {
     /// Stops being the active controller. Uncommitted records may be lost.
     fn resign(&mut self) {
         let Some(leading) = self.leading.take() else { return };
-        info!(epoch = leading.lead.epoch, waiting = leading.waiting.len(), "controller is no longer active");
+        debug!(epoch = leading.lead.epoch, waiting = leading.waiting.len(), "controller is no longer active");
         let error = self.inactive();
         for (_, answer) in leading.waiting {
             answer(Err(error.clone()));

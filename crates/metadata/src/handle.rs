@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use klamm_base::info;
+use klamm_base::debug;
 use klamm_records::features::{FeatureRange, KRAFT_VERSION, supported};
 use parking_lot::Mutex;
 use rand::SeedableRng as _;
@@ -310,7 +310,7 @@ impl Metadata {
         first.await.map_err(|_| StorageError::Write("the metadata log was closed".to_owned()))??;
         self.loaded_ms.get_or_init(|| self.clock.monotonic_ms());
         let image = self.shared.image();
-        info!(
+        debug!(
             epoch = image.epoch,
             offset = image.offset,
             topics = image.topics.len(),

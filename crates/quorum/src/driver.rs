@@ -9,7 +9,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
-use klamm_base::{debug, error, info};
+use klamm_base::{debug, error, info, info_if};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -243,7 +243,9 @@ impl Executor {
         let known = (*epoch, *leader);
         if leader.is_some() && self.logged != Some(known) {
             self.logged = Some(known);
-            info!(epoch, leader, role = role.as_str(), "quorum has a leader");
+            let is_alone =
+                *role == RoleName::Leader && self.shared.with_core(|core| core.is_only_voter()) == Some(true);
+            info_if!(!is_alone, epoch, leader, role = role.as_str(), "quorum has a leader");
         } else {
             debug!(epoch, leader, role = role.as_str(), "quorum role changed");
         }

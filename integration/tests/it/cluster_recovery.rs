@@ -337,7 +337,7 @@ fn a_first_node_that_has_lost_its_secrets_too_refuses_clients() {
         .iter_mut()
         .for_each(|node| node.options = vec!["--user=a:b".to_owned(), secrets[0].clone()]);
     cluster.launch(1);
-    logged(cluster, 1, "metadata loaded");
+    logged(cluster, 1, "klamm ready");
     cluster.node_mut(2).join = Some(cluster.node(1).address());
     cluster.launch(2);
     logged(cluster, 2, "klamm ready");

@@ -84,12 +84,16 @@ pub(super) fn rebalance_timeout(action: &str, timeout_ms: i32) -> String {
 /// Cause for a member that leaves with this reason (KIP-800).
 pub(super) fn leave_reason(reason: Option<&str>, poll_interval_ms: i32) -> String {
     match reason {
-        // The words of the Java consumer.
-        Some(reason) if reason.contains("poll timeout has expired") => {
+        Some(reason) if is_poll_timeout(reason) => {
             format!("it did not poll within max.poll.interval.ms ({})", duration(poll_interval_ms))
         }
         reason => truncated(reason.unwrap_or_default()),
     }
+}
+
+/// True for the words with which the Java consumer leaves because its application is too slow.
+pub(super) fn is_poll_timeout(reason: &str) -> bool {
+    reason.contains("poll timeout has expired")
 }
 
 /// Describes an assignment, given the number of partitions or tasks of each member.

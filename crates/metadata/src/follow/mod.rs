@@ -13,6 +13,7 @@
 //! triggers has to wait for [`Metadata::caught_up`](crate::Metadata::caught_up). Like Raft, this assumes that a
 //! majority of the voters has kept its log.
 
+mod changes;
 mod snapshots;
 
 use std::sync::Arc;
@@ -375,7 +376,7 @@ impl Publication {
 
     async fn next(self) -> Result<(), StorageError> {
         let Self { publisher, shared, old, new, delta, config } = self;
-        log_changes(&old, &new, &delta);
+        changes::log(&old, &new, &delta);
         // These calls block on the store, so they must not run on the runtime's threads.
         let before = {
             let publisher = publisher.clone();
@@ -400,22 +401,6 @@ pub(crate) async fn blocking<T: Send + 'static>(
 ) -> Result<T, StorageError> {
     let done = tokio::task::spawn_blocking(work).await;
     done.unwrap_or_else(|error| Err(StorageError::Write(format!("the task failed: {error}"))))
-}
-
-/// Logs each change that an administrator made.
-fn log_changes(old: &Image, new: &Image, delta: &Delta) {
-    for topic in delta.created(old, new) {
-        info!(topic = %topic.name, id = %klamm_base::types::kafka_id(topic.id), partitions = topic.partition_count(), "topic created");
-    }
-    for topic in delta.deleted(old, new) {
-        info!(topic = %topic.name, id = %klamm_base::types::kafka_id(topic.id), "topic deleted");
-    }
-    for resource in delta.configs() {
-        info!(%resource, "configuration changed");
-    }
-    for (name, level) in new.features().filter(|(name, level)| old.feature(name) != *level) {
-        info!(feature = name, level, "feature finalised");
-    }
 }
 
 /// Loads the image of a snapshot. Repeats failed reads for a while, as without the image the node would have no

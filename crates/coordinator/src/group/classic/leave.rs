@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klamm_base::info;
+use klamm_base::{info, info_if};
 
 use super::group::{ClassicGroup, GroupState};
 use super::rebalance::ClassicUpdate;
@@ -98,7 +98,13 @@ impl ClassicUpdate<'_> {
             leaving.member_id.clone()
         };
         let reason = leaving.reason.as_deref().unwrap_or("not provided");
-        info!(group = %self.group.group_id, member = %member_id, reason, "member left");
+        info_if!(
+            timeline::is_poll_timeout(reason),
+            group = %self.group.group_id,
+            member = %member_id,
+            reason,
+            "member left"
+        );
         if let Some(member) = self.group.members.get(&member_id) {
             let cause = timeline::leave_reason(leaving.reason.as_deref(), member.rebalance_timeout_ms);
             self.note(Some(&member_id), timeline::LEFT, &cause);

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_base::info;
 use klamm_base::text::counted;
+use klamm_base::{debug, info_if};
 
 use super::group::{ClassicGroup, GroupState, InitialDelay, Member};
 use super::join::{JoinError, JoinToken, JoinedGroup};
@@ -257,7 +257,14 @@ impl ClassicUpdate<'_> {
         }
         self.cancel_sync();
         let initial_delay = (self.group.state == GroupState::Empty).then(|| self.initial_delay());
-        info!(group = %self.group.group_id, generation = self.group.generation_id, reason, "preparing rebalance");
+        let interrupts_members = initial_delay.is_none() && !self.group.members.is_empty();
+        info_if!(
+            interrupts_members,
+            group = %self.group.group_id,
+            generation = self.group.generation_id,
+            reason,
+            "preparing rebalance"
+        );
         // What follows the colon is the client's reason, which the member's own step has.
         self.note(None, timeline::REBALANCE_STARTED, reason.split_once(':').map_or(reason, |(own, _)| own));
         self.group.prepare_rebalance(self.now_ms, initial_delay);
@@ -364,7 +371,8 @@ impl ClassicUpdate<'_> {
         let (generation, members) = (self.group.generation_id, counted(held.len(), "member"));
         let cause = format!("generation {generation} with {members} and the assignor {protocol_name}");
         self.note(None, timeline::GENERATION_STARTED, &cause);
-        info!(
+        info_if!(
+            held.len() > 1,
             group = %self.group.group_id,
             generation = self.group.generation_id,
             members = held.len(),
@@ -399,7 +407,7 @@ impl ClassicUpdate<'_> {
         record.generation_id += 1;
         record.protocol_name = None;
         record.leader = None;
-        info!(group = %self.group.group_id, generation = record.generation_id, "group is empty");
+        debug!(group = %self.group.group_id, generation = record.generation_id, "group is empty");
         self.note(None, timeline::EMPTY, "");
         self.record(record);
     }

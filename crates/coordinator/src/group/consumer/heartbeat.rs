@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klamm_base::info;
+use klamm_base::{debug, info};
 
 use super::consumer_record::{Body, MemberMetadata};
 use super::expression::VisibleTopics;
@@ -216,7 +216,7 @@ impl ConsumerUpdate<'_> {
         match self.group.members.get(member_id) {
             Some(member) => Ok(member.clone()),
             None if may_be_new => {
-                info!(group = %self.group.group_id, member = %member_id, "consumer group member joined");
+                debug!(group = %self.group.group_id, member = %member_id, "consumer group member joined");
                 self.note(Some(member_id), timeline::JOINED, "");
                 Ok(Arc::new(ConsumerMember::new(member_id.clone())))
             }

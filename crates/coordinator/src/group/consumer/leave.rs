@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klamm_base::info;
+use klamm_base::{debug, info};
 
 use super::consumer_record::{Body, CurrentAssignment, Extra};
 use super::heartbeat::{ConsumerHeartbeat, HeartbeatAnswer};
@@ -27,7 +27,7 @@ impl ConsumerUpdate<'_> {
         if request.instance_id.is_some() && request.member_epoch == LEAVE_STATIC_EPOCH {
             self.leave_temporarily(&member);
         } else {
-            info!(group = %self.group.group_id, member = %member.member_id, "consumer group member left");
+            debug!(group = %self.group.group_id, member = %member.member_id, "consumer group member left");
             self.note(Some(&member.member_id), timeline::LEFT, timeline::CLOSED);
             self.fence([member.member_id.clone()].into());
         }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use klamm_base::info;
+use klamm_base::info_if;
 use uuid::Uuid;
 
 use super::consumer_record::Body;
@@ -37,7 +37,14 @@ impl ConsumerUpdate<'_> {
         let assignment = assignor.assign(&self.group_spec());
         let epoch = self.group.epoch;
         let (members, assignor) = (self.record_target(epoch, assignment), assignor.name());
-        info!(group = %self.group.group_id, epoch, assignor, members, "consumer group target assignment computed");
+        info_if!(
+            self.group.members.len() > 1,
+            group = %self.group.group_id,
+            epoch,
+            assignor,
+            members,
+            "consumer group target assignment computed"
+        );
         self.note_target("partition", |target| target.values().map(BTreeSet::len).sum());
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klamm_base::info;
+use klamm_base::debug;
 
 use super::consumer_record::{Body, Extra, GroupEpoch};
 use super::group::ConsumerGroup;
@@ -68,7 +68,7 @@ impl ConsumerUpdate<'_> {
         let metadata_hash = self.cluster.hash_of(self.group.subscribed_topics());
         if members_changed || metadata_hash != self.group.metadata_hash {
             let epoch = self.group.epoch.saturating_add(1);
-            info!(group = %self.group.group_id, epoch, "consumer group epoch bumped");
+            debug!(group = %self.group.group_id, epoch, "consumer group epoch bumped");
             if !members_changed {
                 self.note(None, timeline::TOPICS_CHANGED, timeline::OTHER_PARTITIONS);
             }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use klamm_base::info;
+use klamm_base::debug;
 use uuid::Uuid;
 
 use super::group::{ShareGroup, ShareMember};
@@ -127,7 +127,7 @@ impl ShareUpdate<'_> {
         let Some(member) = self.group.members.get(&request.member_id).cloned() else {
             return unknown_member(&self.group.group_id, &request.member_id);
         };
-        info!(group = %self.group.group_id, member = %member.member_id, "share group member left");
+        debug!(group = %self.group.group_id, member = %member.member_id, "share group member left");
         self.note(Some(&member.member_id), timeline::LEFT, timeline::CLOSED);
         self.fence(&member.member_id);
         let answer = HeartbeatAnswer {
@@ -148,7 +148,7 @@ impl ShareUpdate<'_> {
                 refused(ErrorCode::GroupMaxSizeReached, text)
             }
             None if may_be_new => {
-                info!(group = %self.group.group_id, member = %member_id, "share group member joined");
+                debug!(group = %self.group.group_id, member = %member_id, "share group member joined");
                 self.note(Some(member_id), timeline::JOINED, "");
                 Ok(Arc::new(ShareMember::new(member_id.clone())))
             }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use klamm_base::info;
+use klamm_base::{debug, info, info_if};
 use uuid::Uuid;
 
 use super::group::ShareGroup;
@@ -50,7 +50,7 @@ impl ShareUpdate<'_> {
         let changed = changed || metadata_hash != self.group.metadata_hash;
         if changed {
             let epoch = self.group.epoch.saturating_add(1);
-            info!(group = %self.group.group_id, epoch, "share group epoch bumped");
+            debug!(group = %self.group.group_id, epoch, "share group epoch bumped");
             self.record(Body::Epoch(Some(GroupEpoch { epoch, metadata_hash })));
         }
         self.group.seen_topics_version = self.cluster.topics_version;
@@ -70,7 +70,13 @@ impl ShareUpdate<'_> {
         let assignment = simple::assign(&self.group_spec(), &self.assignable());
         let epoch = self.group.epoch;
         let members = self.record_target(epoch, assignment);
-        info!(group = %self.group.group_id, epoch, members, "share group target assignment computed");
+        info_if!(
+            self.group.members.len() > 1,
+            group = %self.group.group_id,
+            epoch,
+            members,
+            "share group target assignment computed"
+        );
         self.note_target("partition assignment", |target| target.values().map(BTreeSet::len).sum());
     }
 

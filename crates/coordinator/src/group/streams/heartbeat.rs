@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klamm_base::info;
+use klamm_base::{debug, info};
 
 use super::configured::{ConfiguredTopology, InternalTopic, Status, StatusCode};
 use super::endpoints::EndpointPartitions;
@@ -144,7 +144,7 @@ impl StreamsUpdate<'_> {
         if request.instance_id.is_some() && request.member_epoch == LEAVE_STATIC_EPOCH {
             self.leave_temporarily(&member);
         } else {
-            info!(group = %self.group.group_id, member = %member_id, "streams group member left");
+            debug!(group = %self.group.group_id, member = %member_id, "streams group member left");
             self.note(Some(member_id), timeline::LEFT, timeline::CLOSED);
             self.fence(member_id);
         }
@@ -237,7 +237,7 @@ impl StreamsUpdate<'_> {
             let text = format!("The streams group has reached its maximum size of {max_size} members.");
             return refused(ErrorCode::GroupMaxSizeReached, text);
         }
-        info!(group = %self.group.group_id, member = %member_id, "streams group member joined");
+        debug!(group = %self.group.group_id, member = %member_id, "streams group member joined");
         self.note(Some(member_id), timeline::JOINED, "");
         Ok(Arc::new(StreamsMember::new(member_id.clone())))
     }
@@ -339,7 +339,7 @@ impl StreamsUpdate<'_> {
             || assignment_configs != *self.group.assignment_configs;
         if is_new_epoch {
             let epoch = self.group.epoch.saturating_add(1);
-            info!(group = %self.group.group_id, epoch, "streams group epoch bumped");
+            debug!(group = %self.group.group_id, epoch, "streams group epoch bumped");
             if !members_changed && metadata_hash != self.group.metadata_hash {
                 self.note(None, timeline::TOPICS_CHANGED, timeline::OTHER_PARTITIONS);
             }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use klamm_base::info;
+use klamm_base::info_if;
 
 use super::configured::{ConfiguredSubtopology, Status, StatusCode};
 use super::sticky::{self, MemberSpec, SubtopologySpec};
@@ -44,7 +44,13 @@ impl StreamsUpdate<'_> {
         let assignment = ready.map(|subtopologies| self.assignment(subtopologies)).unwrap_or_default();
         let epoch = self.group.epoch;
         let members = self.record_target(epoch, assignment);
-        info!(group = %self.group.group_id, epoch, members, "streams group target assignment computed");
+        info_if!(
+            self.group.members.len() > 1,
+            group = %self.group.group_id,
+            epoch,
+            members,
+            "streams group target assignment computed"
+        );
         self.note_target("active task", |target| target.active.values().map(BTreeSet::len).sum());
     }
 

@@ -28,12 +28,15 @@ pub fn log(access: Option<&Access>, protections: &[Protection<'_>]) {
         Some(true) => "dry-run",
         Some(false) => "enforced",
     };
+    let is_plaintext = |listener: &Listener| listener.protocol == SecurityProtocol::Plaintext;
+    let is_secured = access.is_some() || protections.iter().any(|other| !is_plaintext(other.listener));
     for protection @ Protection { listener, address, .. } in protections {
         let name = &listener.name;
         let mechanisms: Vec<_> = protection.mechanisms.iter().map(|mechanism| mechanism.name()).collect();
         let mechanisms = Some(mechanisms.join(",")).filter(|list| !list.is_empty());
         let client_certificates = protection.client_auth.name();
-        klamm_base::info!(
+        klamm_base::info_if!(
+            is_secured,
             listener = %name,
             %address,
             protocol = %listener.protocol.name(),
@@ -45,7 +48,6 @@ pub fn log(access: Option<&Access>, protections: &[Protection<'_>]) {
         if protection.authenticates() || address.ip().to_canonical().is_loopback() {
             continue;
         }
-        let is_plaintext = |listener: &Listener| listener.protocol == SecurityProtocol::Plaintext;
         let has_stronger = protections.iter().any(Protection::authenticates)
             || is_plaintext(listener) && protections.iter().any(|other| !is_plaintext(other.listener));
         if has_stronger {
