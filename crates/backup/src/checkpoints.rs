@@ -297,7 +297,7 @@ fn complete(data: &Path, checkpoint: &Path) -> io::Result<Vec<(String, u64)>> {
     let is_missing =
         |result: &io::Result<()>| matches!(result, Err(error) if error.kind() == io::ErrorKind::NotFound);
     let copy_snapshots = || {
-        let mut names = layout::names(&data.join(SNAPSHOTS))?;
+        let mut names = klamm_base::directory::content(&data.join(SNAPSHOTS))?;
         names.retain(|name| name.ends_with(".checkpoint"));
         names.iter().try_for_each(|name| copy(&format!("{SNAPSHOTS}/{name}")))
     };

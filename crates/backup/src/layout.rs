@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
+use klamm_base::directory::content;
 use klamm_base::process::private;
 use klamm_config::meta_properties;
 
@@ -51,25 +52,12 @@ pub(crate) fn sync(directory: &Path) -> io::Result<()> {
     [STORE, SNAPSHOTS, "."].iter().try_for_each(|name| File::open(directory.join(name))?.sync_all())
 }
 
-/// Sorted names in a directory; none if it is missing. Leaves out the hidden files that file managers and NFS add.
-pub(crate) fn names(directory: &Path) -> io::Result<Vec<String>> {
-    let entries = match fs::read_dir(directory) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries?,
-    };
-    let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
-    let mut names = names.collect::<io::Result<Vec<_>>>()?;
-    names.retain(|name| !name.starts_with('.'));
-    names.sort_unstable();
-    Ok(names)
-}
-
 /// Paths of everything in a directory of [`create`].
 pub(crate) fn paths(directory: &Path) -> io::Result<Vec<String>> {
     let mut paths = Vec::new();
-    for name in names(directory)? {
+    for name in content(directory)? {
         if [STORE, SNAPSHOTS].contains(&name.as_str()) {
-            paths.extend(names(&directory.join(&name))?.iter().map(|file| format!("{name}/{file}")));
+            paths.extend(content(&directory.join(&name))?.iter().map(|file| format!("{name}/{file}")));
         } else {
             paths.push(name);
         }

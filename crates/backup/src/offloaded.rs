@@ -136,8 +136,9 @@ impl<'a> Tier<'a> {
                 return failed("the backup does not record where it is".to_owned());
             };
             let location = Location::parse(url).map_err(|error| BackupError::Failed(error.0))?;
-            let entries = location.directory().and_then(|path| path.read_dir().ok());
-            if access.url.is_none() && entries.is_some_and(|mut entries| entries.next().is_none()) {
+            let directory = location.directory().filter(|path| path.exists());
+            let names = directory.and_then(|path| klamm_base::directory::content(path).ok());
+            if access.url.is_none() && names.is_some_and(|names| names.is_empty()) {
                 return failed(format!("{url} is empty, and may not be mounted here"));
             }
             open_bucket(&location.with_instance_credentials(access.instance_credentials))

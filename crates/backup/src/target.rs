@@ -8,8 +8,9 @@ use crate::error::{Result, at, failed};
 use crate::layout::{self, ENTRIES};
 use crate::pace::Pace;
 use crate::repository::NEWEST;
+use klamm_base::directory::content;
+use klamm_base::error::explain::unusable_data_dir;
 use klamm_base::process::private;
-use klamm_base::types::SECRETS_DIRECTORY;
 use klamm_config::meta_properties;
 
 /// Directory in which a data directory is built. No broker starts on its parent.
@@ -21,8 +22,7 @@ pub(crate) fn leftovers(
     marker: &str,
     is_own: impl Fn(&str) -> bool,
 ) -> Result<Vec<PathBuf>> {
-    let mut names = layout::names(directory).map_err(at(directory))?;
-    names.retain(|name| !["lost+found", SECRETS_DIRECTORY].contains(&name.as_str()));
+    let mut names = content(directory).map_err(at(directory))?;
     let is_unfinished = names.iter().any(|name| name == marker);
     names.retain(|name| name != marker);
     let shown = directory.display();
@@ -37,8 +37,8 @@ pub(crate) fn leftovers(
 
 /// Creates and locks a directory, and removes what an interrupted restore has left.
 fn claim(directory: &Path) -> Result<File> {
-    private::create_directory(directory).map_err(at(directory))?;
-    let lock = File::open(directory).map_err(at(directory))?;
+    let opened = private::create_directory(directory).and_then(|()| File::open(directory));
+    let lock = opened.map_err(|error| unusable_data_dir(directory, &error))?;
     // Some network file systems cannot lock a directory.
     if let Err(TryLockError::WouldBlock) = lock.try_lock() {
         return failed(format!("another klamm writes to {}: wait until it is done", directory.display()));
@@ -79,7 +79,7 @@ impl NewDataDirectory {
         let lock = claim(directory)?;
         let staging = directory.join(STAGING);
         // The marker goes last: a broker would start a new cluster in an empty directory.
-        private::create_directory(&staging).map_err(at(&staging))?;
+        private::create_directory(&staging).map_err(|error| unusable_data_dir(directory, &error))?;
         for entry in fs::read_dir(&staging).map_err(at(&staging))? {
             entry.and_then(|entry| layout::remove(&entry.path())).map_err(at(&staging))?;
         }
@@ -106,5 +106,25 @@ impl NewDataDirectory {
             }
         }
         layout::remove(&self.staging).map_err(at(&self.staging))
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "a test")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repeated_restore_leaves_hidden_files() {
+        let scratch = tempfile::tempdir().unwrap();
+        let directory = scratch.path();
+        fs::write(directory.join(".gitkeep"), "").unwrap();
+        drop(NewDataDirectory::begin(directory).unwrap());
+        fs::create_dir(directory.join(layout::STORE)).unwrap();
+
+        let pace = Pace { throttle: None, is_interrupted: &|| false };
+        NewDataDirectory::begin(directory).unwrap().finish(pace).unwrap();
+        assert!(content(directory).unwrap().is_empty());
+        assert!(directory.join(".gitkeep").exists());
     }
 }

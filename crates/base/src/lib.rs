@@ -1,6 +1,7 @@
 //! Types, error codes, clocks, metrics and process state that all of klamm uses.
 
 pub mod clock;
+pub mod directory;
 pub mod error;
 pub mod log;
 pub mod meta_properties;

@@ -7,7 +7,7 @@ use std::{fs, io};
 use uuid::Uuid;
 
 use crate::error::StorageError;
-use crate::error::explain::unusable;
+use crate::error::explain::{explained, unusable};
 use crate::types::address::{InitialController, initial_controllers};
 use crate::types::{NodeId, kafka_id, parse_kafka_id};
 
@@ -108,7 +108,7 @@ pub fn store_path(directory: &Path) -> PathBuf {
 /// missing if there is no store yet.
 pub fn read_properties(directory: &Path) -> Result<Option<String>, StorageError> {
     let path = directory.join(FILE);
-    let text = read_file(&path).map_err(|error| unusable(&path, &error))?;
+    let text = read_file(&path).map_err(|error| explained(&path, Some(directory), &error))?;
     match text {
         Some(text) if value(&text, "version").is_none() => {
             let has_store =

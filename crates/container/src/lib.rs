@@ -25,6 +25,7 @@ pub use handover::Handover;
 use klamm_base::process::end::FAILED;
 use klamm_client::failure::Failure;
 use plan::Start;
+pub use plan::is_image;
 use system::System;
 
 /// Runs `klamm container …` and returns its exit code, or `None` for any other command line.

@@ -103,7 +103,6 @@ impl Host for System {
         let entries = fs::read_dir(directory).into_iter().flatten().flatten();
         let mut names: Vec<_> =
             entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
-        names.retain(|name| name != "lost+found");
         names.sort();
         names
     }

@@ -40,15 +40,13 @@ pub(crate) fn damaged(path: &Path, problem: impl Display, fix: &str) -> ImportEr
     refused(format!("{} is damaged ({problem}): {fix}", path.display()))
 }
 
-/// Explains an error in opening a metadata snapshot, which Kafka makes readable only for its own user. The usual advice
-/// to change the owner would keep Kafka from starting again.
+/// Explains an error in opening a metadata snapshot, which Kafka makes readable only for its own user.
 pub(crate) fn unreadable_snapshot(path: &Path, error: &io::Error) -> ImportError {
     if error.kind() != io::ErrorKind::PermissionDenied {
         return unusable(path, error).into();
     }
     refused(format!(
-        "{} is readable only by its owner: import as the user of Apache Kafka or as root, and then give klamm's data \
-         directory to the user that runs klamm (chown -R)",
+        "{} is readable only by its owner: import as the user of Apache Kafka or as root",
         path.display()
     ))
 }

@@ -14,9 +14,11 @@ use crate::Interrupt;
 use crate::error::{At as _, ImportError, check, refused};
 use crate::source::{Source, metadata_end, read_owner};
 use crate::text::{self, Owner};
+use klamm_base::directory::content;
 use klamm_base::error::StorageError;
+use klamm_base::error::explain::unusable_data_dir;
 use klamm_base::process::private;
-use klamm_base::types::{Offset, SECRETS_DIRECTORY, random_kafka_id};
+use klamm_base::types::{Offset, random_kafka_id};
 use klamm_config::meta_properties::{FILE, MetaProperties, StoreOptions, store_path};
 use klamm_storage::Store;
 
@@ -137,13 +139,10 @@ impl Target {
         if exists(&self.path.join(COPIED))? {
             return Ok(true);
         }
-        let is_foreign = |path: &PathBuf| {
-            ![UNFINISHED, SECRETS_DIRECTORY, "lost+found"].iter().any(|name| path.ends_with(name))
-        };
         if exists(&self.path)?
-            && let Some(found) = entries(&self.path)?.into_iter().find(is_foreign)
+            && let Some(found) =
+                content(&self.path).at(&self.path)?.into_iter().find(|name| name != UNFINISHED)
         {
-            let found = found.file_name().unwrap_or_default().to_string_lossy().into_owned();
             return Err(StorageError::Foreign { directory: self.path.clone(), found }.into());
         }
         Ok(false)
@@ -151,8 +150,8 @@ impl Target {
 
     /// Creates the directory, and excludes other imports until the returned file is closed.
     pub fn lock(&self) -> Result<File, ImportError> {
-        private::create_directory(&self.path).at(&self.path)?;
-        let file = File::open(&self.path).at(&self.path)?;
+        let opened = private::create_directory(&self.path).and_then(|()| File::open(&self.path));
+        let file = opened.map_err(|error| unusable_data_dir(&self.path, &error))?;
         match file.try_lock() {
             Err(TryLockError::WouldBlock) => {
                 Err(StorageError::Locked { directory: self.path.clone() }.into())
@@ -199,7 +198,7 @@ impl Target {
     /// Deletes what was copied. The empty subdirectory keeps a broker from starting a new cluster here.
     pub fn discard(&self) -> Result<(), ImportError> {
         let directory = self.path.join(UNFINISHED);
-        private::create_directory(&directory).at(&directory)?;
+        private::create_directory(&directory).map_err(|error| unusable_data_dir(&self.path, &error))?;
         let mut paths = entries(&directory)?;
         paths.sort_by_key(|path| !path.ends_with(ORIGIN));
         for path in paths {

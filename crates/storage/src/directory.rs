@@ -11,13 +11,14 @@ use std::path::Path;
 use tempfile::NamedTempFile;
 
 use super::legacy;
+use klamm_base::directory::content;
 use klamm_base::error::StorageError;
-use klamm_base::error::explain::unusable;
+use klamm_base::error::explain::{unusable, unusable_data_dir};
 use klamm_base::meta_properties::{
     FILE, FORMAT, MetaProperties, RESTORE, StoreOptions, parse, read_file, read_properties, store_path, value,
 };
 use klamm_base::process::private;
-use klamm_base::types::{SECRETS_DIRECTORY, kafka_id, random_kafka_id};
+use klamm_base::types::{kafka_id, random_kafka_id};
 
 /// Length of the random suffix that the file has while it is being written.
 const LEFTOVER_LETTERS: usize = 6;
@@ -59,7 +60,7 @@ pub(crate) fn upgrade(directory: &Path, properties: &MetaProperties) -> io::Resu
 pub(crate) fn lock(directory: &Path) -> Result<fs::File, StorageError> {
     let store = store_path(directory);
     let opened = private::create_directory(&store).and_then(|()| fs::File::open(&store));
-    let file = opened.map_err(|error| unusable(&store, &error))?;
+    let file = opened.map_err(|error| unusable_data_dir(directory, &error))?;
     match file.try_lock() {
         Err(fs::TryLockError::WouldBlock) => Err(StorageError::Locked { directory: directory.to_owned() }),
         // RocksDB refuses a file system without locks.
@@ -83,9 +84,10 @@ pub(crate) fn sync_new_directory(directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Refuses a directory with other files.
+/// Refuses a directory with other content than a partially written `meta.properties`.
 fn check_empty(directory: &Path) -> Result<(), StorageError> {
-    match first_entry(directory).map_err(|error| unusable(directory, &error))? {
+    let names = content(directory).map_err(|error| unusable_data_dir(directory, &error))?;
+    match names.into_iter().find(|name| name != FILE && !is_leftover(name)) {
         Some(found) => Err(StorageError::Foreign { directory: directory.to_owned(), found }),
         None => Ok(()),
     }
@@ -96,22 +98,6 @@ fn is_leftover(name: &str) -> bool {
     name.strip_prefix(FILE).is_some_and(|rest| {
         rest.len() == LEFTOVER_LETTERS && rest.bytes().all(|letter| letter.is_ascii_alphanumeric())
     })
-}
-
-/// Returns the first entry, ignoring file system entries, the secrets and a partially written `meta.properties`.
-fn first_entry(directory: &Path) -> io::Result<Option<String>> {
-    let entries = match fs::read_dir(directory) {
-        Ok(entries) => entries,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error),
-    };
-    for entry in entries {
-        let name = entry?.file_name().to_string_lossy().into_owned();
-        if !["lost+found", SECRETS_DIRECTORY, FILE].contains(&name.as_str()) && !is_leftover(&name) {
-            return Ok(Some(name));
-        }
-    }
-    Ok(None)
 }
 
 /// Writes `meta.properties` for a new directory. If another process wins the race, uses its file.
@@ -168,7 +154,7 @@ fn write_new(directory: &Path, properties: &MetaProperties) -> Result<String, St
             _ => Ok(()),
         }
     };
-    let failed = |error| unusable(directory, &error);
+    let failed = |error| unusable_data_dir(directory, &error);
     written().map_err(failed)?;
     let text = read_file(&directory.join(FILE)).map_err(failed)?;
     text.ok_or_else(|| StorageError::Write(format!("{} vanished", directory.join(FILE).display())))
@@ -178,7 +164,7 @@ fn write_new(directory: &Path, properties: &MetaProperties) -> Result<String, St
 /// delete unknown files.
 fn check_store(directory: &Path) -> io::Result<Result<(), StorageError>> {
     let store = store_path(directory);
-    let is_new = first_entry(&store)?.is_none_or(|_| only_probes(&store).unwrap_or(false));
+    let is_new = content(&store)?.iter().all(|name| precedes_data(name));
     if is_new || store.join("CURRENT").try_exists()? {
         return Ok(Ok(()));
     }
@@ -186,16 +172,10 @@ fn check_store(directory: &Path) -> io::Result<Result<(), StorageError>> {
     Ok(Err(StorageError::Damaged(format!("{} is missing; {RESTORE}", current.display()))))
 }
 
-/// True if a process exited while creating the store, before any data was written.
-fn only_probes(store: &Path) -> io::Result<bool> {
-    for entry in fs::read_dir(store)? {
-        let name = entry?.file_name().to_string_lossy().into_owned();
-        let early = ["LOCK", "LOG", "IDENTITY", "MANIFEST", "direct-io-probe"];
-        if !early.iter().any(|prefix| name.starts_with(prefix)) && !name.ends_with(".dbtmp") {
-            return Ok(false);
-        }
-    }
-    Ok(true)
+/// True for a file that a process may leave if it exits while creating the store, before any data is written.
+fn precedes_data(name: &str) -> bool {
+    let early = ["LOCK", "LOG", "IDENTITY", "MANIFEST", "direct-io-probe"];
+    early.iter().any(|prefix| name.starts_with(prefix)) || name.ends_with(".dbtmp")
 }
 
 /// True if a process exited while RocksDB was creating the database, before the first WAL file. RocksDB writes a

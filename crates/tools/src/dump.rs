@@ -89,7 +89,7 @@ impl Run for Dump {
         local_path::check("the dump", &self.directory).map_err(Failure::Failed)?;
         let pattern = self.topic.as_deref().map(TopicPattern::new).transpose()?;
         let directory = self.directory.display();
-        if fs::read_dir(&self.directory).is_ok_and(|mut files| files.next().is_some()) {
+        if klamm_base::directory::content(&self.directory).is_ok_and(|names| !names.is_empty()) {
             return Err(Failure::Failed(format!("{directory} is not empty: choose a new directory")));
         }
         let cluster = self.connect.open().await?;
@@ -99,7 +99,7 @@ impl Run for Dump {
         let count = dump(&cluster, &self.directory, pattern.as_ref(), self.strict, &file).await.map_err(
             |failure| {
                 Failure::Failed(format!(
-                    "{failure}\nThe dump is incomplete: remove {directory} and run it again."
+                    "{failure}\nThe dump is incomplete: remove its files from {directory} and run it again."
                 ))
             },
         )?;

@@ -249,7 +249,7 @@ fn an_unusable_directory_is_reported_with_a_solution() {
     let mut faults = Faults::new();
     let scratch = TempDir::new().expect("a temporary directory");
     let cases = [
-        ("open,create", "*/LOCK", Errno::Access, "chown"),
+        ("open,create", "*/LOCK", Errno::Access, "security policies"),
         ("create", "*/meta.properties*", Errno::ReadOnly, "mount the file system read-write"),
         ("write", "*/MANIFEST-*", Errno::NoSpace, "free space"),
         ("create", "*/MANIFEST-*", Errno::TooManyFiles, "ulimit -n"),

@@ -4,19 +4,25 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use crate::error::StorageError;
-use crate::platform::{self, Errno};
+use crate::error::{StorageError, permissions};
+use crate::platform::Errno;
 
 /// Separator before the path in the error text of a temporary file.
 const AT_PATH: &str = " at path ";
 
 /// Builds an error that names the path, the cause and the remedy.
 pub fn unusable(path: &Path, error: &io::Error) -> StorageError {
+    explained(path, None, error)
+}
+
+/// Like [`unusable`], for the data directory itself, which may be new.
+pub fn unusable_data_dir(directory: &Path, error: &io::Error) -> StorageError {
+    explained(directory, Some(directory), error)
+}
+
+pub(crate) fn explained(path: &Path, data_dir: Option<&Path>, error: &io::Error) -> StorageError {
     let fix = match errno(error) {
-        Some(Errno::ACCESS | Errno::PERM) => format!(
-            "{}; change the owner to the user that runs klamm (chown -R), or run klamm as the owner",
-            ownership(path)
-        ),
+        Some(Errno::ACCESS | Errno::PERM) => permissions::advice(path, data_dir),
         Some(Errno::ROFS) => "mount the file system read-write, or choose another directory".to_owned(),
         Some(Errno::NOSPC | Errno::DQUOT) => "free space on the disk, or choose another directory".to_owned(),
         Some(Errno::MFILE) => {
@@ -44,23 +50,6 @@ pub fn errno(error: &io::Error) -> Option<Errno> {
         let number = text.split("(os error ").nth(1)?.split(')').next()?;
         Some(Errno::from_raw_os_error(number.parse().ok()?))
     })
-}
-
-/// Describes the owner of a path and the user of this process. Uses the nearest parent where the path is not
-/// visible.
-fn ownership(path: &Path) -> String {
-    let user = platform::user_id();
-    let seen = path.ancestors().find_map(|path| Some((path, fs::metadata(path).ok()?)));
-    match seen {
-        Some((seen, metadata)) => {
-            let (owner, mode) = (platform::owner(&metadata), platform::mode(&metadata));
-            format!(
-                "{} belongs to user {owner} with mode {mode:o}, and klamm runs as user {user}",
-                seen.display()
-            )
-        }
-        None => format!("klamm runs as user {user}"),
-    }
 }
 
 /// Converts a RocksDB error that the operating system caused. Its text ends with the path and the `strerror` message.
@@ -125,7 +114,7 @@ mod tests {
     #[test]
     fn each_error_names_its_remedy() {
         for (words, fix) in [
-            ("Permission denied", "chown"),
+            ("Permission denied", "user"),
             ("Read-only file system", "read-write"),
             ("No space left on device", "free space"),
             ("Disk quota exceeded", "free space"),

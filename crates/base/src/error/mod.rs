@@ -2,6 +2,7 @@
 //! how the client should react.
 
 pub mod explain;
+mod permissions;
 
 use std::fmt;
 use std::path::PathBuf;

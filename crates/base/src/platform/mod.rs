@@ -35,6 +35,7 @@ pub(crate) use files::{directory_builder, permissions};
 pub use machine::{boot_id, host_name, local_addresses, page_cache_id};
 pub use memory::memory_limit;
 pub use mount::{Mount, mount_table};
+pub(crate) use process::is_use_denied;
 pub use process::{
     IoCounters, command_in_own_group, is_write_denied, leave_process_group, replace_process, user_id,
 };

@@ -30,6 +30,13 @@ pub fn is_write_denied(path: &Path) -> bool {
     rustix::fs::access(path, rustix::fs::Access::WRITE_OK) == Err(rustix::io::Errno::ACCESS)
 }
 
+/// True if the permissions keep this user from reading or writing a file or directory, or from entering the latter.
+pub(crate) fn is_use_denied(path: &Path, is_directory: bool) -> bool {
+    let mut access = rustix::fs::Access::READ_OK | rustix::fs::Access::WRITE_OK;
+    access.set(rustix::fs::Access::EXEC_OK, is_directory);
+    rustix::fs::access(path, access) == Err(rustix::io::Errno::ACCESS)
+}
+
 /// Command whose process gets no signals from the terminal, such as that of Ctrl-C.
 pub fn command_in_own_group(program: &Path) -> Command {
     let mut command = Command::new(program);

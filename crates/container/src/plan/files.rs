@@ -77,7 +77,7 @@ fn link_mounted_files(setup: &mut Setup<'_>) {
     if host.denial(BITNAMI_DIRECTORY).is_some() {
         return;
     }
-    for name in host.entries(&mounted).iter().filter(|name| !name.starts_with('.')) {
+    for name in host.content(&mounted) {
         let [file, link] = [&mounted, BITNAMI_DIRECTORY].map(|directory| format!("{directory}/{name}"));
         if link != BITNAMI_FILE
             && !host.exists(&link)
@@ -105,10 +105,10 @@ pub(super) fn forget_generated_file(arguments: &mut Vec<String>, variables: &mut
 /// Reads the configuration, certificates and JAAS file of Bitnami's older images from their place.
 fn use_former_directory(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
     let mounted = setup.variable(MOUNTED_CONF_DIR).unwrap_or(BITNAMI_MOUNTED);
-    if mounted == BITNAMI_FORMER || setup.host.entries(BITNAMI_FORMER).is_empty() {
+    if mounted == BITNAMI_FORMER || setup.host.content(BITNAMI_FORMER).is_empty() {
         return Ok(());
     }
-    if !setup.host.entries(mounted).is_empty() {
+    if !setup.host.content(mounted).is_empty() {
         return Err(ConfigError(format!(
             "{BITNAMI_FORMER} and {mounted} both have files: mount all in {mounted}"
         )));

@@ -28,6 +28,7 @@ pub(crate) use neighbours::{Card, ZooKeeper};
 pub(crate) use redpanda::{SETTINGS_FILE, Translation, translate_property};
 use setup::Setup;
 pub(crate) use templates::{bound_listeners, render};
+pub use volumes::is_image;
 pub(crate) use zookeeper::broker_behind;
 
 /// Variables or keys with their values.
@@ -87,6 +88,12 @@ pub(crate) trait Host {
     fn exists(&self, path: &str) -> bool;
     /// Sorted names in a directory.
     fn entries(&self, directory: &str) -> Vec<String>;
+    /// The entries without which the directory is empty.
+    fn content(&self, directory: &str) -> Vec<String> {
+        let mut names = self.entries(directory);
+        names.retain(|name| klamm_base::directory::is_content(name));
+        names
+    }
     fn read(&self, path: &str) -> Result<String, ConfigError>;
     fn properties(&self, path: &str) -> Result<Values, ConfigError>;
     fn mounts(&self) -> Vec<Mount>;

@@ -33,6 +33,11 @@ const TEMPORARY: [&str; 3] = ["/", "/tmp", "/var/tmp"];
 const NOT_FOR_DATA: [&str; 8] =
     ["dev", "proc", "sys", "run", "var/run", "etc", "mnt/shared", "docker-entrypoint-initdb.d"];
 
+/// True in the container image, given the value of `XDG_DATA_HOME`.
+pub fn is_image(data_home: Option<&str>) -> bool {
+    data_home == Some(HOME)
+}
+
 /// Owner of the files in a directory.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Content {
@@ -54,11 +59,6 @@ fn content(host: &dyn Host, directory: &str) -> Content {
         }
         Ok(_) | Err(_) => Content::None,
     }
-}
-
-/// Names in a directory, without those such as `.gitkeep`.
-fn visible(host: &dyn Host, directory: &str) -> Vec<String> {
-    host.entries(directory).into_iter().filter(|name| !name.starts_with('.')).collect()
 }
 
 struct Mounts(Vec<Mount>);
@@ -85,7 +85,7 @@ pub(super) fn apply(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
     let mounts = Mounts(host.mounts());
     let is_ephemeral = setup.arguments.iter().any(|argument| argument == "--ephemeral")
         || setup.variable("KLAMM_EPHEMERAL").is_some_and(is_true) && setup.option("--data-dir", "").is_none();
-    let is_image = setup.variable("XDG_DATA_HOME") == Some(HOME);
+    let is_image = is_image(setup.variable("XDG_DATA_HOME"));
     let configured = configured(setup);
     if is_ephemeral || !is_image && configured.is_none() {
         keep_secrets(setup, DEFAULT);
@@ -109,11 +109,14 @@ pub(super) fn apply(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
     if !is_image || !directory.starts_with('/') || directory.contains("${") {
         return Ok(());
     }
-    if let Some(Denial { path, owner, user }) = host.denial(&directory) {
+    // If the user is the owner, the broker explains what is wrong with the mode.
+    if let Some(Denial { path, owner, user }) = host.denial(&directory)
+        && owner != user
+    {
         let volume = if mounts.holding(&directory).is_some() {
-            "chown the volume"
+            format!("mount a volume that belongs to user {user}")
         } else {
-            "choose another directory"
+            "choose another directory".to_owned()
         };
         return Err(ConfigError(format!(
             "cannot write the data to {directory}: {path} belongs to user {owner}, and the container runs as user \
@@ -134,7 +137,7 @@ pub(super) fn apply(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
             |candidate: &&String| mounts.holding(candidate).is_some_and(|found| found.point == mount.point);
         let meant = candidates.iter().find(holds).or_else(|| {
             let is_for_data =
-                visible(host, &mount.point).is_empty() || content(host, &mount.point) != Content::None;
+                host.content(&mount.point).is_empty() || content(host, &mount.point) != Content::None;
             is_for_data.then_some(&mount.point)
         });
         let Some(meant) = meant.filter(|meant| Some(meant.as_str()) != setup.variable("KLAMM_SECRETS_DIR"))
@@ -185,7 +188,7 @@ fn below(setup: &Setup<'_>, directory: &str) -> Option<&'static str> {
 fn candidates(setup: &Setup<'_>) -> Vec<String> {
     let mut all = DIRECTORIES.map(str::to_owned).to_vec();
     // wurstmeister appends the host name, which changes with the container. Other files mount scripts here.
-    let entries = visible(setup.host, WURSTMEISTER);
+    let entries = setup.host.content(WURSTMEISTER);
     if entries.is_empty() || entries.iter().any(|name| name.starts_with("kafka-logs")) {
         let named = format!("{WURSTMEISTER}/kafka-logs-{}", setup.host.name());
         let is_used = setup.host.exists(&named);
@@ -219,7 +222,7 @@ fn keep_secrets(setup: &mut Setup<'_>, directory: &str) {
     let host = setup.host;
     let has_secrets = |directory: &str| host.exists(&format!("{directory}/{SECRETS_DIRECTORY}"));
     let is_chosen =
-        setup.variable("XDG_DATA_HOME") != Some(HOME) || setup.variable("KLAMM_SECRETS_DIR").is_some();
+        !is_image(setup.variable("XDG_DATA_HOME")) || setup.variable("KLAMM_SECRETS_DIR").is_some();
     // Earlier images kept them in `HOME`.
     if is_chosen || has_secrets(HOME) {
         return;

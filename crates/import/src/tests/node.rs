@@ -101,6 +101,17 @@ fn an_import_needs_a_directory_of_its_own() {
 }
 
 #[test]
+fn an_import_leaves_hidden_files_in_its_directory() {
+    let kafka = Kafka::new();
+    let data = kafka.scratch("data");
+    std::fs::create_dir(&data).unwrap();
+    std::fs::write(data.join(".gitignore"), "*").unwrap();
+
+    import(&kafka.directories, &data, &mut || false).unwrap();
+    assert_eq!(std::fs::read(data.join(".gitignore")).unwrap(), b"*");
+}
+
+#[test]
 fn the_variable_imports_once_beside_kafkas_files() {
     let mut kafka = Kafka::with(2, &[1]);
     kafka.segment(0, &[plain(0)]);

@@ -105,7 +105,9 @@ fn directories_with_other_files_are_left_alone() {
     }
     let directory = tempfile::tempdir().unwrap();
     fs::create_dir(directory.path().join("lost+found")).unwrap();
-    assert!(open(directory.path()).is_ok(), "lost+found belongs to the file system");
+    fs::write(directory.path().join(".gitkeep"), "kept").unwrap();
+    assert!(open(directory.path()).is_ok(), "neither entry is content");
+    assert_eq!(fs::read(directory.path().join(".gitkeep")).unwrap(), b"kept");
 }
 
 #[test]

@@ -9,7 +9,7 @@ for file in /etc/klamm-quorum/controllers "$record"; do
     exit 1
   fi
 done
-# Another log.dirs may be the volume itself, where klamm refuses foreign files.
+# Another log.dirs may be the volume itself, where earlier images refuse even hidden files.
 if [ ! -s "$record" ] && grep -qx log.dirs=/var/lib/kafka/data/klamm /etc/klamm/server.properties; then
   # A node with a full disk must still start.
   echo "$CONTROLLERS" >"$record" || true
