@@ -62,12 +62,13 @@ impl Environment {
 
     /// Returns the first of these variables that is set, without surrounding white space.
     pub(super) fn first(&self, names: &[&str]) -> Result<Option<String>, ConfigError> {
-        for name in names {
-            if let Some(text) = self.text(name)? {
-                return Ok(Some(text.trim().to_owned()));
-            }
-        }
-        Ok(None)
+        let Some(name) = self.first_set(names) else { return Ok(None) };
+        Ok(self.text(name)?.map(|text| text.trim().to_owned()))
+    }
+
+    /// Returns the name of the variable that [`Self::first`] reads.
+    pub(super) fn first_set<'a>(&self, names: &[&'a str]) -> Option<&'a str> {
+        names.iter().copied().find(|name| !matches!(self.text(name), Ok(None)))
     }
 
     pub(super) fn is_defined(&self, name: &str) -> bool {

@@ -71,7 +71,9 @@ impl Settings {
     #[must_use]
     pub fn warnings_for_test(&self) -> Vec<&str> {
         let harmless = key_warnings::without_effect(&self.broker.layers.statics);
-        let is_shown = |warning: &&String| !harmless.contains(warning) && !warning.contains(shared::VARIABLE);
+        let is_shown = |warning: &&String| {
+            !harmless.iter().any(|text| warning.starts_with(text)) && !warning.contains(shared::VARIABLE)
+        };
         self.warnings.iter().filter(is_shown).map(String::as_str).collect()
     }
 }

@@ -44,6 +44,7 @@ mod security;
 mod serve;
 mod service;
 mod shared;
+mod sources;
 mod users;
 mod warnings;
 
@@ -66,7 +67,12 @@ use node_options::NodeOptions;
 pub use released::{Command, Invocation, Options};
 pub use run::main;
 pub use security::denied;
+use sources::Sources;
 pub use users::User;
+
+/// Variables of which the first one that is set applies.
+const TOPICS_VARIABLES: [&str; 3] = ["KLAMM_TOPICS", "TOPICS", "KAFKA_CREATE_TOPICS"];
+const CLUSTER_ID_VARIABLES: [&str; 3] = ["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"];
 
 /// Settings of a broker, from all sources.
 #[derive(Clone, Debug)]
@@ -99,29 +105,54 @@ pub struct Settings {
     pub warnings: Vec<String>,
 }
 
+/// [`Settings`], and what else the configuration decides.
+pub(crate) struct Resolved {
+    pub settings: Settings,
+    /// Directories in which an import looks for Kafka's data.
+    pub directories: KafkaDirectories,
+    pub factors: ReplicationFactors,
+    /// Variables that configure the broker, although they may be meant for another program.
+    pub applied_variables: Vec<String>,
+}
+
 impl Arguments {
     /// Combines the arguments, the environment and the file.
     ///
     /// # Errors
     /// A sentence that says what to change.
     pub fn settings(&self, environment: &Environment) -> Result<Settings, ConfigError> {
-        Ok(self.settings_and_directories(environment)?.0)
+        Ok(self.resolve(environment)?.settings)
     }
 
-    /// Returns the settings, the directories in which an import looks for Kafka's data, and the replication factors of
-    /// the topics.
-    ///
-    /// # Errors
-    /// As [`Self::settings`].
-    pub fn settings_and_directories(
-        &self,
-        environment: &Environment,
-    ) -> Result<(Settings, KafkaDirectories, ReplicationFactors), ConfigError> {
-        let (mut values, mut warnings) = match &self.config {
+    /// Like [`Self::settings`], with the other results.
+    pub(crate) fn resolve(&self, environment: &Environment) -> Result<Resolved, ConfigError> {
+        let (values, mut warnings) = match &self.config {
+            Some(path) if environment.path("KLAMM_CONFIG").as_ref() == Some(path) => {
+                file::read_properties(path).map_err(|error| ConfigError(format!("KLAMM_CONFIG: {error}")))?
+            }
             Some(path) => file::read_properties(path)?,
             None => Default::default(),
         };
         let environment = &self.own_environment(environment, &values, &mut warnings)?;
+        let sources = Sources::new(self, environment)?;
+
+        let combined = self.combine(environment, values, warnings);
+        let (mut settings, directories, factors) = combined.map_err(|error| sources.name_in_error(error))?;
+
+        let applied_variables = sources.applied(environment, &settings);
+        for warning in &mut settings.warnings {
+            *warning = sources.name_in_warning(warning);
+        }
+        Ok(Resolved { settings, directories, factors, applied_variables })
+    }
+
+    /// Adds the broker's variables and the options to the keys and warnings of the file.
+    fn combine(
+        &self,
+        environment: &Environment,
+        mut values: BTreeMap<String, String>,
+        mut warnings: Vec<String>,
+    ) -> Result<(Settings, KafkaDirectories, ReplicationFactors), ConfigError> {
         values.extend(listener::with_derived(environment.keys()?, &values));
         let overrides = self.overrides(environment)?;
         values.extend(overrides.clone());
@@ -205,7 +236,7 @@ impl Arguments {
             ephemeral: self.ephemeral,
             admin_listen,
             log_format: self.log_format.unwrap_or_default(),
-            cluster_id: environment.first(&["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"])?,
+            cluster_id: environment.first(&CLUSTER_ID_VARIABLES)?,
             warnings,
         };
         Ok((settings, directories, factors))
@@ -269,18 +300,24 @@ impl Arguments {
         is_alone: bool,
         warnings: &mut Vec<String>,
     ) -> Result<(Vec<SeedTopic>, ReplicationFactors), ConfigError> {
-        let variable = environment.first(&["KLAMM_TOPICS", "TOPICS", "KAFKA_CREATE_TOPICS"])?;
-        let listed = variable.as_deref().map(seed_topic::split_list).unwrap_or_default();
+        let list = environment.first(&TOPICS_VARIABLES)?;
+        let listed = list.as_deref().map(seed_topic::split_list).unwrap_or_default();
+        let of_options = self.topics.iter().flat_map(|text| seed_topic::split_option(text)).collect();
+        let variable = environment.first_set(&TOPICS_VARIABLES).map(|name| format!("{name}: topic"));
+
         let mut found: Vec<SeedTopic> = Vec::new();
-        let (mut factors, default) = (ReplicationFactors::new(), broker.default_replication_factor);
-        for texts in [self.topics.iter().flat_map(|text| seed_topic::split_option(text)).collect(), listed] {
+        let mut factors = ReplicationFactors::new();
+        let default = broker.default_replication_factor;
+        for (source, texts) in
+            [(seed_topic::OPTION.to_owned(), of_options), (variable.unwrap_or_default(), listed)]
+        {
             // An option wins over the variable, but neither may contradict itself.
             let overriding = found.len();
             for text in texts {
-                let topic = seed_topic::parse(text)?;
+                let topic = seed_topic::parse_from(&source, text)?;
                 let resource = ConfigResource::Topic(topic.name.clone());
                 dynamic::validate(&resource, &topic.configs, broker)
-                    .map_err(|error| ConfigError(format!("--topic {text}: {error}")))?;
+                    .map_err(|error| ConfigError(format!("{source} {text}: {error}")))?;
                 match found.iter().position(|other| other.name == topic.name) {
                     None => {
                         match seed_topic::raised_replication(text, default) {
@@ -294,7 +331,7 @@ impl Arguments {
                     Some(index) if index < overriding || found[index] == topic => {}
                     Some(_) => {
                         return Err(ConfigError(format!(
-                            "--topic {text}: topic {} is named twice, with different settings: remove one",
+                            "{source} {text}: topic {} is named twice, with different settings: remove one",
                             topic.name
                         )));
                     }

@@ -166,7 +166,8 @@ impl Options {
         &self,
         environment: &Environment,
     ) -> Result<(Settings, KafkaDirectories, ReplicationFactors), ConfigError> {
-        self.clone().into_arguments().settings_and_directories(environment)
+        let resolved = self.clone().into_arguments().resolve(environment)?;
+        Ok((resolved.settings, resolved.directories, resolved.factors))
     }
 
     /// Runs the cluster until it is stopped or no node is left.

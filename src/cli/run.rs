@@ -6,7 +6,7 @@ use std::path::Path;
 use tokio_util::sync::CancellationToken;
 
 use super::serve::serve;
-use super::{Action, CommandLine, FormatOptions, Formatting, LogFormat, Settings};
+use super::{Action, CommandLine, FormatOptions, Formatting, LogFormat, Resolved, Settings};
 use klamm_backup::repair::Repairs;
 use klamm_base::process::end::{FAILED, end, exit_on_panic};
 use klamm_base::process::{descriptors, local_path, output, signals};
@@ -53,7 +53,7 @@ pub fn main(commit: Option<&str>) -> ! {
 fn run_command(line: CommandLine) -> Result<(), Box<dyn Error>> {
     let CommandLine { options, environment, warnings } = line;
     let options = options.with_environment(&environment)?;
-    let (mut settings, directories, factors) = options.settings_and_directories(&environment)?;
+    let Resolved { mut settings, directories, factors, applied_variables } = options.resolve(&environment)?;
     let levels =
         logging::install_subscriber(settings.log_format == LogFormat::Json, environment.text("RUST_LOG")?);
     exit_on_panic();
@@ -90,6 +90,10 @@ fn run_command(line: CommandLine) -> Result<(), Box<dyn Error>> {
             block_on(options.run_cluster(&environment, cluster, &stopping))
         }
         None => {
+            if !applied_variables.is_empty() {
+                let names = applied_variables.join(", ");
+                tracing::info!(target: LOG_TARGET, "these variables configure the broker: {names}");
+            }
             let data = Some(settings.data_dir.as_path()).filter(|_| !settings.ephemeral);
             let missing =
                 MissingRoute::find(&settings.broker, &settings.listeners, &settings.controllers, data);
@@ -98,7 +102,7 @@ fn run_command(line: CommandLine) -> Result<(), Box<dyn Error>> {
                 route.wait(&stopping)?;
                 if options.tls {
                     // The certificate has to name the addresses that the machine has now.
-                    (settings, _, _) = options.settings_and_directories(&environment)?;
+                    settings = options.settings(&environment)?;
                 }
                 if stopping.is_cancelled() {
                     return Ok(());

@@ -1,15 +1,15 @@
-//! An environment that the broker shares with the application under test, whose Kafka clients have `KAFKA_*`
-//! variables too. The test helpers of all languages ask for this, and none of them has a rule of its own.
+//! An environment that the broker shares with an application, whose Kafka clients have `KAFKA_*` variables too. The test
+//! helpers of all languages have no rule of their own for this.
 
 use std::collections::BTreeMap;
 
 use super::{Arguments, Environment};
 use klamm_config::key::ConfigError;
-use klamm_config::seed_topic;
-use klamm_config::{broker, file, providers, unused};
+use klamm_config::{BrokerConfig, broker, file, key_warnings, providers, seed_topic, unused};
 
 pub(super) const VARIABLE: &str = "KLAMM_SHARED_ENVIRONMENT";
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
+const TOPICS: &str = "TOPICS";
 
 /// Beginnings of the keys that both brokers and Kafka's clients have, besides those of TLS and SASL.
 const KEYS_OF_BOTH: [&str; 8] = [
@@ -22,90 +22,236 @@ const KEYS_OF_BOTH: [&str; 8] = [
     "security.providers",
     "socket.connection.setup.",
 ];
+/// Keys of brokers that only some clients have, such as librdkafka.
+const KEYS_OF_SOME_CLIENTS: [&str; 4] = [
+    "message.max.bytes",
+    "socket.receive.buffer.bytes",
+    "socket.send.buffer.bytes",
+    "transaction.two.phase.commit.enable",
+];
 /// Keys of TLS and SASL with which only a broker asks for protection.
 const PROTECTING_KEYS: [&str; 2] = ["ssl.client.auth", "sasl.enabled.mechanisms"];
+/// Keys in which the name of a listener may be that of its protocol.
+const LISTENER_KEYS: [&str; 4] =
+    ["listeners", "advertised.listeners", "controller.listener.names", "security.inter.broker.protocol"];
 
-/// Whom a variable may configure.
+type Keys = BTreeMap<String, String>;
+
+/// Whom a variable may configure, by its name.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Owner {
     Broker,
-    /// Either, and a broker accepts the value.
+    /// The broker, if it accepts the value.
+    MostlyBroker,
     Either,
     /// Either, but only a broker with TLS or SASL can use it.
     Security,
     Application,
 }
 
+/// `TOPICS`, or a `KAFKA_*` variable that is not for the JVM.
+struct Variable {
+    name: String,
+    value: String,
+    owner: Owner,
+}
+
 /// Returns `None` for a variable that names no key.
-fn owner(name: &str, value: &str) -> Option<Owner> {
-    if name == "TOPICS" {
-        let is_valid =
-            seed_topic::split_list(value).into_iter().all(|topic| seed_topic::parse(topic).is_ok());
-        return (!is_valid).then_some(Owner::Application);
+fn owner(name: &str) -> Option<Owner> {
+    if name == TOPICS {
+        return Some(Owner::MostlyBroker);
     }
     let rest = name.strip_prefix("KAFKA_").filter(|_| !file::is_not_for_broker(name))?;
     let key = file::key_of(rest);
     let starts = |beginnings: &[&str]| beginnings.iter().any(|beginning| key.starts_with(beginning));
-    let known = broker::known(&key);
-    Some(
-        if starts(&["cfg.", "listener.name."]) || starts(&PROTECTING_KEYS) || providers::is_provider_key(&key)
-        {
-            Owner::Broker
-        } else if starts(&["ssl.", "sasl."]) && key != "sasl.mechanism" {
-            Owner::Security
-        } else if starts(&KEYS_OF_BOTH) {
-            if known.is_some_and(|known| known.parse(value).is_ok()) {
-                Owner::Either
-            } else {
-                Owner::Application
-            }
-        } else if known.is_some() {
-            Owner::Broker
-        } else {
-            Owner::Application
-        },
-    )
+
+    let owner = if starts(&["cfg.", "listener.name."])
+        || starts(&PROTECTING_KEYS)
+        || providers::is_provider_key(&key)
+    {
+        Owner::Broker
+    } else if starts(&["ssl.", "sasl."]) && key != "sasl.mechanism" {
+        Owner::Security
+    } else if broker::known(&key).is_none() {
+        Owner::Application
+    } else if starts(&KEYS_OF_BOTH) {
+        Owner::Either
+    } else if starts(&KEYS_OF_SOME_CLIENTS) {
+        Owner::MostlyBroker
+    } else {
+        Owner::Broker
+    };
+    Some(owner)
 }
 
-impl Arguments {
-    /// Returns the environment without the application's variables, if it is shared. `file` has the keys of `--config`.
-    pub(super) fn own_environment(
-        &self,
-        environment: &Environment,
-        file: &BTreeMap<String, String>,
-        warnings: &mut Vec<String>,
-    ) -> Result<Environment, ConfigError> {
-        if !environment.flag(VARIABLE)? {
-            return Ok(environment.clone());
+/// Decides which variables are left to the application.
+struct Filter<'a> {
+    arguments: &'a Arguments,
+    environment: &'a Environment,
+    variables: Vec<Variable>,
+    /// Keys that are certainly meant for the broker.
+    certain: Keys,
+}
+
+impl<'a> Filter<'a> {
+    fn new(arguments: &'a Arguments, environment: &'a Environment, file: &Keys) -> Result<Self, ConfigError> {
+        let mut variables = Vec::new();
+        for (name, value) in environment.lossy_texts() {
+            if let Some(owner) = owner(&name) {
+                variables.push(Variable { name, value, owner });
+            }
         }
-        let variables = environment.lossy_texts();
-        let owners: Vec<(&str, Owner)> =
-            variables.iter().filter_map(|(name, value)| Some((name.as_str(), owner(name, value)?))).collect();
-        let without = |is_dropped: &dyn Fn(&str, Owner) -> bool| -> Vec<&str> {
-            owners.iter().filter(|(name, owner)| is_dropped(name, *owner)).map(|(name, _)| *name).collect()
-        };
+
+        let doubtful = variables.iter().filter(|variable| variable.owner != Owner::Broker);
+        let doubtful: Vec<&str> = doubtful.map(|variable| variable.name.as_str()).collect();
         let mut certain = file.clone();
-        certain.extend(environment.without(&without(&|_, owner| owner != Owner::Broker)).keys()?);
-        certain.extend(self.overrides(environment)?);
-        let secures = |map: &String| ["SSL", "SASL"].iter().any(|word| map.to_uppercase().contains(word));
-        let is_secured =
-            self.tls || self.has_users(environment) || certain.get(PROTOCOL_MAP).is_some_and(secures);
-        let configures_broker = owners.iter().any(|(_, owner)| *owner == Owner::Broker);
-        let ignored = without(&|name, owner| {
-            let applies = match owner {
-                Owner::Broker => true,
-                Owner::Either => configures_broker,
-                Owner::Security => is_secured,
+        certain.extend(environment.without(&doubtful).keys()?);
+        certain.extend(arguments.overrides(environment)?);
+        certain.extend(arguments.node.keys(environment)?);
+        Ok(Self { arguments, environment, variables, certain })
+    }
+
+    /// The variables that no placeholder of a config provider names.
+    fn candidates(&self) -> impl Iterator<Item = &Variable> {
+        self.variables.iter().filter(|variable| {
+            let placeholder = format!(":{}}}", variable.name);
+            let mut values = self.certain.values().chain(self.variables.iter().map(|other| &other.value));
+            !values.any(|value| value.contains(&placeholder))
+        })
+    }
+
+    /// Fails if a broker does not accept the value.
+    fn check(&self, variable: &Variable) -> Result<(), ConfigError> {
+        self.environment.text(&variable.name)?;
+        if variable.name == TOPICS {
+            let mut topics = seed_topic::split_list(&variable.value).into_iter();
+            return topics.try_for_each(|text| seed_topic::parse_from("topic", text).map(drop));
+        }
+
+        let own = file::from_environment([(variable.name.as_str(), variable.value.as_str())])?;
+        if has_placeholder(&variable.value) && self.certain.keys().any(|key| providers::is_provider_key(key))
+        {
+            return Ok(());
+        }
+        key_warnings::refuse(&own)?;
+        let Err(error) = BrokerConfig::from_static(own.clone()) else { return Ok(()) };
+
+        // The value may contradict only the default of another key.
+        let mut all = self.certain.clone();
+        all.retain(|_, value| !has_placeholder(value));
+        all.extend(own);
+        BrokerConfig::from_static(all).map(drop).map_err(|_| error)
+    }
+
+    fn asks_for_security(&self) -> bool {
+        self.arguments.tls
+            || self.arguments.has_users(self.environment)
+            || self.certain.get(PROTOCOL_MAP).is_some_and(|map| names_security(map))
+    }
+
+    /// False only if no listener can have TLS or SASL.
+    fn may_be_secured(&self) -> bool {
+        let of_keys = LISTENER_KEYS.iter().chain([&PROTOCOL_MAP]).filter_map(|key| self.certain.get(*key));
+        let mut texts = of_keys.chain(&self.arguments.listen).chain(&self.arguments.advertise);
+        self.asks_for_security() || texts.any(|text| names_security(text) || has_placeholder(text))
+    }
+
+    /// For a test's broker: returns the variables that may be the application's, even if they are valid.
+    fn ignored_in_test(&self, warnings: &mut Vec<String>) -> Vec<&str> {
+        let is_for_broker = |variable: &Variable| {
+            variable.owner == Owner::Broker
+                || variable.owner == Owner::MostlyBroker && self.check(variable).is_ok()
+        };
+        let configures_broker =
+            self.variables.iter().any(|variable| variable.name != TOPICS && is_for_broker(variable));
+
+        let mut ignored = Vec::new();
+        for variable in self.candidates() {
+            let applies = match variable.owner {
+                Owner::Broker | Owner::MostlyBroker => is_for_broker(variable),
+                Owner::Either => configures_broker && self.check(variable).is_ok(),
+                Owner::Security => self.asks_for_security(),
                 Owner::Application => false,
             };
-            let placeholder = format!(":{name}}}");
-            !applies && !certain.values().any(|value| value.contains(&placeholder))
-        });
+            if !applies {
+                ignored.push(variable.name.as_str());
+            }
+        }
+
         if !ignored.is_empty() {
             let reason =
                 format!("taken for the application's; the prefix KAFKA_CFG_ or {VARIABLE}=0 changes that");
             warnings.push(unused::no_effect(&ignored, &reason));
         }
+        ignored
+    }
+
+    /// For a developer's shell: returns only variables that cannot configure this broker.
+    fn ignored_in_shell(&self, warnings: &mut Vec<String>) -> Vec<&str> {
+        let mut unrelated = Vec::new();
+        let mut invalid = Vec::new();
+        for variable in self.candidates() {
+            let name = variable.name.as_str();
+            let key = file::key_of_variable(name, &variable.value);
+            if variable.owner != Owner::Broker
+                && key.is_some_and(|key| key_warnings::is_unrelated(&key, &self.certain))
+            {
+                unrelated.push(name);
+                continue;
+            }
+
+            match variable.owner {
+                Owner::Broker | Owner::Application => {}
+                Owner::MostlyBroker | Owner::Either => {
+                    if let Err(error) = self.check(variable) {
+                        warnings.push(unused::no_effect(&[name], &error.0));
+                        invalid.push(name);
+                    }
+                }
+                // A secured broker must not start with less protection than its settings ask for.
+                Owner::Security => {
+                    if !self.may_be_secured() && self.check(variable).is_err() {
+                        unrelated.push(name);
+                    }
+                }
+            }
+        }
+
+        if !unrelated.is_empty() {
+            warnings.push(unused::no_effect(
+                &unrelated,
+                "taken for an application's, as this broker has no such setting",
+            ));
+        }
+        [unrelated, invalid].concat()
+    }
+}
+
+fn names_security(text: &str) -> bool {
+    ["SSL", "SASL"].iter().any(|word| text.to_uppercase().contains(word))
+}
+
+fn has_placeholder(text: &str) -> bool {
+    text.contains("${")
+}
+
+impl Arguments {
+    /// Returns the environment without the application's variables. `file` has the keys of `--config`.
+    pub(super) fn own_environment(
+        &self,
+        environment: &Environment,
+        file: &Keys,
+        warnings: &mut Vec<String>,
+    ) -> Result<Environment, ConfigError> {
+        let is_of_test = environment.flag(VARIABLE)?;
+        let is_image = klamm_container::is_image(environment.text("XDG_DATA_HOME").unwrap_or_default());
+        if !is_of_test && (is_image || environment.text(VARIABLE)?.is_some()) {
+            return Ok(environment.clone());
+        }
+
+        let filter = Filter::new(self, environment, file)?;
+        let ignored =
+            if is_of_test { filter.ignored_in_test(warnings) } else { filter.ignored_in_shell(warnings) };
         Ok(environment.without(&ignored))
     }
 }
@@ -142,6 +288,84 @@ mod tests {
 
     fn settings(variables: &[(&str, &str)]) -> Result<Settings, ConfigError> {
         options(&[]).settings(&shared(variables))
+    }
+
+    fn in_shell(arguments: &[&str], variables: &[(&str, &str)]) -> Result<Settings, ConfigError> {
+        options(arguments).settings(&variables.iter().copied().collect())
+    }
+
+    #[test]
+    fn a_shell_of_an_application_starts_a_broker() {
+        let warnings = in_shell(&[], &APPLICATION).unwrap().warnings;
+        for (name, _) in APPLICATION {
+            assert!(warnings.concat().contains(name), "{name}: {warnings:?}");
+        }
+        let unrelated =
+            "KAFKA_BOOTSTRAP_SERVERS, KAFKA_PASSWORD, KAFKA_SASL_MECHANISM, KAFKA_SECURITY_PROTOCOL have no";
+        assert!(warnings.iter().any(|warning| warning.starts_with(unrelated)), "{warnings:?}");
+    }
+
+    #[test]
+    fn an_invalid_value_of_a_shared_name_is_an_error_only_in_an_environment_of_the_broker() {
+        for variable in [
+            ("KAFKA_COMPRESSION_TYPE", "none"),
+            ("KAFKA_CONNECTIONS_MAX_IDLE_MS", "0"),
+            ("KAFKA_MESSAGE_MAX_BYTES", "1MB"),
+            ("KAFKA_REQUEST_TIMEOUT_MS", "${TIMEOUT}"),
+            ("KAFKA_SASL_CLIENT_CALLBACK_HANDLER_CLASS", "com.example.Handler"),
+            ("TOPICS", "[\"orders\"]"),
+        ] {
+            for ignoring in [in_shell(&[], &[variable]), settings(&[variable])] {
+                let warnings = ignoring.unwrap().warnings;
+                assert!(warnings.len() == 1 && warnings[0].starts_with(variable.0), "{warnings:?}");
+            }
+            for own in [(VARIABLE, "0"), ("XDG_DATA_HOME", "/var/lib/kafka")] {
+                let error = in_shell(&[], &[variable, own]).unwrap_err();
+                assert!(error.0.contains(variable.0), "{error}");
+            }
+        }
+    }
+
+    #[test]
+    fn valid_values_apply_in_a_shell() {
+        let variables = [
+            ("KAFKA_COMPRESSION_TYPE", "gzip"),
+            ("KAFKA_CONNECTIONS_MAX_IDLE_MS", "50"),
+            ("KAFKA_CONNECTION_FAILED_AUTHENTICATION_DELAY_MS", "10"),
+            ("TOPICS", "orders"),
+        ];
+        let Settings { broker, topics, warnings, .. } = in_shell(&[], &variables).unwrap();
+        assert_eq!(broker.compression_type, "gzip");
+        assert_eq!(broker.connections_max_idle_ms, 50);
+        assert!(topics.len() == 1 && warnings.is_empty(), "{warnings:?}");
+    }
+
+    #[test]
+    fn a_shell_does_not_weaken_the_protection() {
+        for variable in [
+            ("KAFKA_AUTHORIZER_CLASS", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+            ("KAFKA_SSL_CLIENT_AUTH", "always"),
+            ("KAFKA_SSL_CLIENT_AUTHENTICATION", "required"),
+        ] {
+            assert!(in_shell(&[], &[variable]).unwrap_err().0.contains(variable.0), "{variable:?}");
+        }
+
+        let refused = ("KAFKA_SSL_ENGINE_FACTORY_CLASS", "com.example.Engine");
+        for secured in ["--tls", "--listen=SSL://:1", "--override=listeners=SASL_SSL://:1"] {
+            let environment = [refused].into_iter().collect();
+            let own = options(&[secured]).own_environment(&environment, &Keys::new(), &mut Vec::new());
+            assert!(own.unwrap().is_defined(refused.0), "{secured}");
+        }
+    }
+
+    #[test]
+    fn a_shell_keeps_the_keys_of_tiered_storage() {
+        let key = ("KAFKA_RSM_CONFIG_CHUNK_SIZE", "4096");
+        let environment = [key].into_iter().collect();
+        let file = [("remote.log.storage.system.enable".to_owned(), "true".to_owned())].into();
+        assert!(
+            options(&[]).own_environment(&environment, &file, &mut Vec::new()).unwrap().is_defined(key.0)
+        );
     }
 
     #[test]

@@ -11,6 +11,9 @@ use super::{broker, images, properties};
 /// Maximum size of a JAAS file, or of a file with a value.
 const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
+/// Prefix of Bitnami's image, which clients do not use. It takes precedence over `KAFKA_`.
+pub const BROKER_PREFIX: &str = "KAFKA_CFG_";
+
 /// Variables of the apache/kafka image for the JVM and its logging, not for the broker.
 const JVM_VARIABLES: &[&str] = &[
     "KAFKA_VERSION",
@@ -76,21 +79,33 @@ pub fn from_environment<'a>(
     let mut values = BTreeMap::new();
     let mut prefixed = Vec::new();
     for (variable, value) in variables {
-        if is_not_for_broker(variable) || images::interprets(variable) {
-            continue;
-        }
-        let read =
-            || properties::parse_value(value).map_err(|error| ConfigError(format!("{variable}: {error}")));
-        if let Some(name) = variable.strip_prefix("KAFKA_CFG_") {
-            prefixed.push((with_protocol_name(key_of(name)), read()?));
-        } else if let Some(name) = variable.strip_prefix("KAFKA_")
-            && !is_service_link(name, value)
-        {
-            values.insert(key_of(name), read()?);
+        let Some(key) = key_of_variable(variable, value) else { continue };
+        let value =
+            properties::parse_value(value).map_err(|error| ConfigError(format!("{variable}: {error}")))?;
+        if variable.starts_with(BROKER_PREFIX) {
+            prefixed.push((key, value));
+        } else {
+            values.insert(key, value);
         }
     }
     values.extend(prefixed);
     Ok(values)
+}
+
+/// Returns the key that a variable sets, if any.
+pub fn key_of_variable(variable: &str, value: &str) -> Option<String> {
+    if is_not_for_broker(variable) || is_of_image(variable) {
+        return None;
+    }
+    if let Some(name) = variable.strip_prefix(BROKER_PREFIX) {
+        return Some(with_protocol_name(key_of(name)));
+    }
+    variable.strip_prefix("KAFKA_").filter(|name| !is_service_link(name, value)).map(key_of)
+}
+
+/// True for a variable that the start script of an image interprets, so that it names no key.
+pub fn is_of_image(variable: &str) -> bool {
+    !is_not_for_broker(variable) && images::interprets(variable)
 }
 
 /// True for variables with another prefix, and for those of the JVM.

@@ -11,6 +11,8 @@ use crate::topic::TOPIC_KEYS;
 use crate::unsupported::{self, reason};
 use crate::{kafka3, providers, remote, unused};
 
+const CLIENT_SECURITY_KEYS: [&str; 2] = ["security.protocol", "sasl.mechanism"];
+
 /// Returns an error if a key is set that must not be ignored.
 pub fn refuse(values: &BTreeMap<String, String>) -> Result<(), ConfigError> {
     let refused = values.iter().filter(|(name, value)| unsupported::is_refused(name, value));
@@ -60,6 +62,19 @@ fn unknown(values: &BTreeMap<String, String>) -> Vec<String> {
         warnings.push("lines of Base64 are read as keys: end each line of a PEM value with \\n\\".to_owned());
     }
     warnings
+}
+
+/// True for a name that is no key of a broker, and does not look like a mistake for one. `values` are the other keys.
+pub fn is_unrelated(name: &str, values: &BTreeMap<String, String>) -> bool {
+    let has_no_hint = matches!(key_status(name, ""), KeyStatus::Unknown(hint) if hint.is_empty());
+    CLIENT_SECURITY_KEYS.contains(&name) || has_no_hint && !is_of_plugin(name, values)
+}
+
+/// Returns the keys or variables that a warning calls unknown or without effect.
+pub fn subjects(warning: &str) -> Vec<&str> {
+    let predicates = [" has no effect", " have no effect", " is an unknown key"];
+    let end = predicates.iter().filter_map(|predicate| warning.find(predicate)).min();
+    end.map_or_else(Vec::new, |end| warning[..end].split(", ").collect())
 }
 
 /// Returns the warnings about keys that do not come from a command line. They include what that would refuse.
@@ -125,7 +140,7 @@ fn key_status(name: &str, value: &str) -> KeyStatus {
         let shared = KeyStatus::NoEffect("all listeners share the broker's keys");
         return if is_security { KeyStatus::Unknown(String::new()) } else { shared };
     }
-    if ["security.protocol", "sasl.mechanism"].contains(&name) {
+    if CLIENT_SECURITY_KEYS.contains(&name) {
         let fix = "it is for clients; set listener.security.protocol.map and sasl.enabled.mechanisms";
         return KeyStatus::Unknown(format!(" of a broker: {fix}"));
     }

@@ -16,6 +16,8 @@ pub struct SeedTopic {
 /// Replication factors by topic, where they are above `default.replication.factor`.
 pub type ReplicationFactors = BTreeMap<String, i16>;
 
+pub const OPTION: &str = "--topic";
+
 /// Maximum length of a topic name in Kafka.
 const NAME_LENGTH_MAX: usize = 249;
 
@@ -53,7 +55,12 @@ pub fn replication_warning(text: &str, default: i32) -> String {
 /// Reads `name` or `name:partitions`, followed by any of `compact`, `delete`, `key=value`, and a number. That is
 /// the replication factor in lists for other images: see [`raised_replication`].
 pub fn parse(text: &str) -> Result<SeedTopic, ConfigError> {
-    let problem = |what: String| ConfigError(format!("--topic {text}: {what}"));
+    parse_from(OPTION, text)
+}
+
+/// Like [`parse`]. Errors begin with `source`.
+pub fn parse_from(source: &str, text: &str) -> Result<SeedTopic, ConfigError> {
+    let problem = |what: String| ConfigError(format!("{source} {text}: {what}"));
     let mut parts = text.split(':').map(str::trim);
     let name = parts.next().unwrap_or_default();
     let plain = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);

@@ -27,6 +27,7 @@ mod data_dir;
 mod deprecated;
 mod disk_faults;
 mod doctor;
+mod first_start;
 mod frameworks_connect;
 mod frameworks_copiers;
 mod frameworks_flink;
