@@ -70,6 +70,18 @@ def test_the_options_of_docker_run_start_klamm(machine: Machine) -> None:
     assert topics == [{}, {"orders": 3}]
 
 
+def test_the_rest_proxy_would_find_the_broker_and_the_subject_of_its_schema(machine: Machine) -> None:
+    docker, _ = commands(find("schema-registry/proxy"))
+    variables = dict(word.split("=") for word in docker if word.startswith("KARAPACE_"))
+    machine.serve("klamm --schema-registry")
+    machine.write("order.avsc", find("schema-registry/schema").text)
+    machine.run(f"{find('schema-registry/produce').text.strip()} -b {variables['KARAPACE_BOOTSTRAP_URI']}")
+
+    # The request with which the proxy checks a schema id.
+    registry = f"{variables['KARAPACE_REGISTRY_HOST']}:{variables['KARAPACE_REGISTRY_PORT']}"
+    assert '"subjects":["orders-value"]' in machine.run(f"curl -s '{registry}/schemas/ids/1?includeSubjects=True'")
+
+
 def test_the_secrets_are_those_of_the_chart() -> None:
     values = yaml.safe_load(read("packages/helm/secured.yaml"))
     created = {

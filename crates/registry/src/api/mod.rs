@@ -108,6 +108,8 @@ enum Search {
         subject: String,
         view: View,
         max_id: bool,
+        /// An extension of Karapace, which its REST proxy needs.
+        with_subjects: bool,
     },
     Users {
         id: i32,
@@ -283,7 +285,7 @@ impl Registry {
     pub fn is_immutable(&self, operation: &Operation) -> bool {
         match &operation.action {
             Action::Server(_) | Action::Search(Search::Guid { .. }) => true,
-            Action::Search(Search::Id { id, subject, max_id: false, .. }) => {
+            Action::Search(Search::Id { id, subject, max_id: false, with_subjects: false, .. }) => {
                 let (context, name) = subject::split(subject);
                 name.is_empty()
                     || self
@@ -351,7 +353,9 @@ impl Decider<'_> {
             Search::Subjects { prefix, deleted, page } => Ok(self.subjects(prefix, *deleted, *page)),
             Search::Schemas(filter) => Ok(self.schemas(filter)),
             Search::Contexts { prefix, page } => Ok(self.contexts(prefix, *page)),
-            Search::Id { id, subject, view, max_id } => self.by_id(*id, subject, *view, *max_id),
+            Search::Id { id, subject, view, max_id, with_subjects } => {
+                self.by_id(*id, subject, *view, *max_id, *with_subjects)
+            }
             Search::Users { id, subject, with_versions, deleted, page } => {
                 self.users(*id, subject, *with_versions, *deleted, *page)
             }

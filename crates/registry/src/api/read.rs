@@ -114,11 +114,28 @@ impl<'a> Decider<'a> {
         })
     }
 
-    pub(super) fn by_id(&self, id: i32, subject: &str, view: View, max_id: bool) -> Result<String> {
+    pub(super) fn by_id(
+        &self,
+        id: i32,
+        subject: &str,
+        view: View,
+        max_id: bool,
+        with_subjects: bool,
+    ) -> Result<String> {
         let version = self.find_id(id, subject)?;
         let mut shown = Shown::full(version).without_id();
         shown.max_id = max_id.then(|| self.registry.highest_id(subject::context(&version.subject)).max(1));
+        if with_subjects {
+            let users = self.readable_users(version, false);
+            shown.subjects = Some(users.into_iter().map(|user| user.subject.as_str()).collect());
+        }
         self.show(version, shown, view)
+    }
+
+    /// The versions that have the same id as this one, and that the caller may read.
+    fn readable_users(&self, version: &Version, deleted: bool) -> Vec<&'a Arc<Version>> {
+        let users = self.registry.with_id(subject::context(&version.subject), version.id).iter();
+        users.filter(|user| (deleted || !user.deleted) && (self.readable)(&user.subject)).collect()
     }
 
     pub(super) fn users(
@@ -129,10 +146,7 @@ impl<'a> Decider<'a> {
         deleted: bool,
         page: Page,
     ) -> Result<String> {
-        let context = subject::context(&self.find_id(id, subject)?.subject);
-        let users = self.registry.with_id(context, id).iter();
-        let users =
-            users.filter(|version| (deleted || !version.deleted) && (self.readable)(&version.subject));
+        let users = self.readable_users(self.find_id(id, subject)?, deleted).into_iter();
         Ok(if with_versions {
             page.of(users.map(|version| json!({"subject": version.subject, "version": version.number})))
         } else {

@@ -1,6 +1,7 @@
 //! Schemas in responses.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -75,6 +76,8 @@ pub struct Shown<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_id: Option<i32>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub subjects: Option<BTreeSet<&'a str>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     ts: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deleted: Option<bool>,
@@ -93,6 +96,7 @@ impl<'a> Shown<'a> {
             guid: guid.to_string(),
             definition: Cow::Borrowed(definition),
             max_id: None,
+            subjects: None,
             ts: None,
             deleted: None,
             aliases: &[],

@@ -254,6 +254,7 @@ impl Router<'_> {
                 subject: self.subject(query.text("subject")),
                 view: View::parse(query, raw)?,
                 max_id: query.flag("fetchMaxId"),
+                with_subjects: query.flag("includeSubjects"),
             },
             Path::Users { id, with_versions } => Search::Users {
                 id,

@@ -145,6 +145,24 @@ fn an_operation_names_what_it_uses_after_contexts_and_aliases() {
 }
 
 #[test]
+fn a_schema_by_id_can_include_its_live_and_readable_subjects() {
+    let mut server = Server::new();
+    for subject in ["b", "a", "deleted", "secret", ":.other:c"] {
+        server.register(subject, &avro("Shared", "a"));
+    }
+    server.ok("DELETE /subjects/deleted", &Value::Null);
+    let line = "GET /schemas/ids/1?includeSubjects=True";
+
+    assert_eq!(server.ask("GET /schemas/ids/1").get("subjects"), None);
+    assert_eq!(server.ask(line)["subjects"], json!(["a", "b", "secret"]));
+    assert_eq!(
+        server.call_as(&|subject| subject != "secret", line, &Value::Null)["subjects"],
+        json!(["a", "b"])
+    );
+    assert_eq!(server.call_as(&|subject| subject == "deleted", line, &Value::Null)["subjects"], json!([]));
+}
+
+#[test]
 fn nothing_shows_a_subject_that_is_not_readable() {
     let mut server = Server::new();
     let shared = server.register("a-secret", &avro("Shared", "a"));
