@@ -23,6 +23,8 @@ const AFTER_MS_DEFAULT: i64 = 3_600_000;
 /// Upper bounds for the encoding of a record and of a header, without their data.
 const RECORD_OVERHEAD_BYTES: usize = 80;
 const HEADER_OVERHEAD_BYTES: usize = 10;
+/// Lower bound for the encoding of a record, without its data.
+const RECORD_OVERHEAD_BYTES_MIN: usize = 7;
 /// Size of a batch if the topic allows it.
 const BATCH_BYTES: usize = 1_000_000;
 
@@ -31,7 +33,7 @@ pub struct Limits {
     max_bytes: usize,
     is_compacted: bool,
     /// True if the broker compresses batches, which can make them larger.
-    is_compressed: bool,
+    pub is_compressed: bool,
     before_ms: i64,
     after_ms: i64,
     /// `None` if records do not expire, or the configuration does not say when.
@@ -46,6 +48,25 @@ pub(super) fn size_bound(record: &Record) -> usize {
     let headers =
         record.headers.iter().map(|(name, value)| name.len() + length(value) + HEADER_OVERHEAD_BYTES);
     RECORD_OVERHEAD_BYTES + length(&record.key) + length(&record.value) + headers.sum::<usize>()
+}
+
+/// Lower bound for the size of a record in a batch without compression.
+pub fn stored_bytes(record: &Record) -> u64 {
+    let data_bytes =
+        size_bound(record) - RECORD_OVERHEAD_BYTES - record.headers.len() * HEADER_OVERHEAD_BYTES;
+    (data_bytes + RECORD_OVERHEAD_BYTES_MIN) as u64
+}
+
+/// Returns a warning if a topic's `retention.bytes` has no room for its largest partition, with these [`stored_bytes`].
+pub fn size_warning(topic: &str, config: &Config, bytes: u64) -> Option<String> {
+    let limit: u64 = config.get("retention.bytes")?.trim().parse().ok()?;
+    let deletes = config.get(POLICY).is_none_or(|policy| policy.contains("delete"));
+    (deletes && bytes > limit).then(|| {
+        format!(
+            "topic {topic}: without compression, a partition's records take {bytes} bytes, more than its retention.bytes of \
+             {limit}, so the oldest may be deleted within minutes of the seed"
+        )
+    })
 }
 
 /// Upper bound for the size of incompressible data after compression.

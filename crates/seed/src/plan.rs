@@ -1,5 +1,6 @@
 //! Checks the records of a topic against the cluster, decides which of them to write, and writes those.
 
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::document::TopicSeed;
 use super::encoding::Serializers;
-use super::limits::{Config, Limits};
+use super::limits::{Config, Limits, size_warning, stored_bytes};
 use super::progress::{self, Progress};
 use super::source::{Records, Source};
 use super::topics::{self, Description};
@@ -58,6 +59,8 @@ struct Survey {
     has_other_partitioner: bool,
     /// Number of records that are older than the topic's retention.
     expired: u64,
+    /// Size of the records of each partition.
+    bytes: BTreeMap<i32, u64>,
     /// Warnings about the first key and the first value that ignore their schema.
     unused_schemas: [Option<String>; 2],
 }
@@ -135,6 +138,15 @@ impl<'a> TopicPlan<'a> {
                     survey.expired
                 ));
             }
+            // These settings apply after the load.
+            let mut config = found.config.unwrap_or_default();
+            config.extend(seed.config.clone());
+            let largest = survey.bytes.into_values().max().unwrap_or(0);
+            if let Some(text) = size_warning(name, &config, largest) {
+                warnings.push(format!(
+                    "{text}. To keep them, raise it in the file, delete the topic, and seed again"
+                ));
+            }
             if survey.has_times && plan.limits.uses_append_time {
                 warnings.push(format!(
                     "topic {name} has LogAppendTime, which replaces the times of the file: to keep them, set \
@@ -157,6 +169,7 @@ impl<'a> TopicPlan<'a> {
             let (line, record) = record?;
             let placed = placer.place(&record).map(|partition| {
                 self.counts[index(partition)] += 1;
+                *survey.bytes.entry(partition).or_default() += stored_bytes(&record);
                 partition.hash(&mut hasher);
             });
             progress::hash(&record, &mut hasher);
@@ -356,7 +369,7 @@ fn skipped(topic: &str, reason: &str) -> String {
         return text;
     }
     format!(
-        "{text}. To load them, as after the topic was deleted by mistake: (1) stop its producers and consumers; \
+        "{text}. To load them: (1) stop its producers and consumers; \
          (2) to keep its present records, save them with klamm dump DIR --strict --topic {topic}, and append the lines of that \
          .jsonl file to the seed's records, without \"partition\" if the number of partitions differs; \
          (3) delete the topic; (4) seed again"

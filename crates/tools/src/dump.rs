@@ -12,7 +12,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::Output;
-use super::options::{Connect, TopicPattern, is_shown, json_string};
+use super::options::{Connect, TopicPattern, is_shown, join, json_string, unintended_matches};
 use super::seed::warn;
 use klamm_base::clock::Clock;
 use klamm_base::process::local_path;
@@ -30,7 +30,7 @@ use klamm_protocol::batch::RecordView;
 use klamm_registry::TOPIC as SCHEMAS_TOPIC;
 use klamm_security::acl::{AclParts, Operation, PatternType, Permission, ResourceType};
 use klamm_security::grants::{Grant, Right};
-use klamm_seed::limits::{Config, Limits};
+use klamm_seed::limits::{Config, Limits, size_warning, stored_bytes};
 use klamm_seed::record::{Line, Record};
 use klamm_seed::schemas::is_marker;
 use klamm_seed::source::LINE_BYTES_MAX;
@@ -39,6 +39,8 @@ use klamm_seed::source::LINE_BYTES_MAX;
 const TOPIC_SOURCE: i8 = 1;
 /// Asks for the first offset on the leader's disk.
 const EARLIEST_LOCAL: i64 = -4;
+/// Size of a topic from which the loss of its compression is worth a warning.
+const NOTABLE_BYTES: u64 = 8 << 20;
 /// Length of a YAML key above which it needs the explicit form, with `?`. The limit is 1,024 characters.
 const IMPLICIT_KEY_BYTES_MAX: usize = 1_000;
 
@@ -81,6 +83,8 @@ struct Dumper<'a> {
     /// Names of files in lower case.
     files: BTreeSet<String>,
     records: u64,
+    /// Topics whose compression a seed would not repeat.
+    decompressed: Vec<String>,
     is_strict: bool,
 }
 
@@ -96,13 +100,11 @@ impl Run for Dump {
         fs::create_dir_all(&self.directory)
             .map_err(|error| Failure::Failed(format!("cannot create {directory}: {error}")))?;
         let file = self.directory.join("seed.yaml");
-        let count = dump(&cluster, &self.directory, pattern.as_ref(), self.strict, &file).await.map_err(
-            |failure| {
-                Failure::Failed(format!(
-                    "{failure}\nThe dump is incomplete: remove its files from {directory} and run it again."
-                ))
-            },
-        )?;
+        let count = dump(&cluster, &self, pattern.as_ref(), &file).await.map_err(|failure| {
+            Failure::Failed(format!(
+                "{failure}\nThe dump is incomplete: remove its files from {directory} and run it again."
+            ))
+        })?;
         writeln!(output, "{}: {count} records", file.display())?;
         Ok(())
     }
@@ -111,11 +113,11 @@ impl Run for Dump {
 /// Writes all files, and returns the number of records.
 async fn dump(
     cluster: &Arc<Cluster>,
-    directory: &Path,
+    options: &Dump,
     pattern: Option<&TopicPattern>,
-    is_strict: bool,
     file: &Path,
 ) -> Result<u64, Failure> {
+    let is_strict = options.strict;
     let acls = acls_text(cluster).await?;
     if pattern.is_some() && !acls.is_empty() {
         warn(
@@ -127,14 +129,17 @@ async fn dump(
     let commits = commits(cluster).await?;
     let mut dumper = Dumper {
         cluster,
-        directory,
+        directory: &options.directory,
         commits,
         groups: BTreeMap::new(),
         files: BTreeSet::new(),
         records: 0,
+        decompressed: Vec::new(),
         is_strict,
     };
     let mut topics = String::new();
+    let mut names = Vec::new();
+    let mut replicated = Vec::new();
     for topic in listed {
         let name = topic.name.as_ref().map(|name| name.to_string()).unwrap_or_default();
         // Its records describe the segments of this cluster's topics.
@@ -142,8 +147,29 @@ async fn dump(
             check(topic.error_code, None)?;
             if name != SCHEMAS_TOPIC {
                 topics += &dumper.write_topic(&name, topic.topic_id, pattern.is_some()).await?;
+                if topic.partitions.iter().any(|partition| partition.replica_nodes.len() > 1) {
+                    replicated.push(name.clone());
+                }
             }
+            names.push(name);
         }
+    }
+    if let Some(warning) = options.topic.as_deref().and_then(|text| unintended_matches(text, &names)) {
+        warn(&warning);
+    }
+    if !replicated.is_empty() {
+        warn(&format!(
+            "a seed gives these topics its cluster's default number of replicas, unless you add replication_factor in \
+             seed.yaml: {}",
+            join(&replicated, ", ")
+        ));
+    }
+    if !dumper.decompressed.is_empty() {
+        warn(&format!(
+            "a seed writes the records of these topics without their compression, unless you add compression.type in \
+             seed.yaml: {}",
+            join(&dumper.decompressed, ", ")
+        ));
     }
     // The schemas are read last, so that they include those of all records, even if the topic is new.
     let mut listed = cluster.topics(None).await?.into_iter();
@@ -233,6 +259,8 @@ impl Dumper<'_> {
             (Limits::new(&config), Config::new(), Clock::system().now_ms());
         let file_name = file_name(name, &mut self.files);
         let mut file = None;
+        let mut sizes = Vec::new();
+        let mut has_compression = false;
         let extents = extents(self.cluster, name).await?;
         for extent in &extents {
             let partition = &extent.partition;
@@ -246,13 +274,16 @@ impl Dumper<'_> {
                 )));
             }
             let (mut scan, mut count) = (Scan::new(self.cluster, extent), 0);
+            let mut bytes = 0;
             while let Some(view) = scan.next().await? {
                 // A seeded marker would pass for a second registry, and block registrations.
                 if name == SCHEMAS_TOPIC && is_marker(view.key.as_deref()) {
                     continue;
                 }
                 self.convert_commits(partition, view.offset, count);
-                limits.relax(&Record::from_view(&view), now_ms, &mut load_config);
+                let record = Record::from_view(&view);
+                limits.relax(&record, now_ms, &mut load_config);
+                bytes += stored_bytes(&record);
                 let writer = match &mut file {
                     Some(writer) => writer,
                     none => none.insert(BufWriter::new(File::create_new(self.directory.join(&file_name))?)),
@@ -262,9 +293,17 @@ impl Dumper<'_> {
             }
             self.convert_commits(partition, Offset::MAX, count);
             self.records += count;
+            sizes.push(bytes);
+            has_compression |= scan.has_compression;
             report_omissions(partition, &scan, self.is_strict)?;
         }
         check_topic(self.cluster, name, id).await?;
+        if has_compression && !limits.is_compressed && sizes.iter().sum::<u64>() >= NOTABLE_BYTES {
+            self.decompressed.push(name.to_owned());
+        }
+        if let Some(text) = size_warning(name, &config, sizes.into_iter().max().unwrap_or(0)) {
+            warn(&format!("{text}. To keep them, raise it in seed.yaml"));
+        }
         // Records may be older than the validation of schemas, or their schema may be deleted.
         let validations = config
             .iter()

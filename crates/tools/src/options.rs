@@ -83,6 +83,29 @@ impl TopicPattern {
     }
 }
 
+/// Returns a warning if `--topic` spells the name of a topic, but as a pattern matches other topics too. `matched` has all
+/// that it matches.
+pub(crate) fn unintended_matches(text: &str, matched: &[String]) -> Option<String> {
+    let items: Vec<_> = text.split([',', '|']).map(|item| item.trim_matches([' ', '"', '\''])).collect();
+    let (named, mut others): (Vec<_>, Vec<_>) =
+        matched.iter().partition(|name| items.contains(&name.as_str()));
+
+    // The other items are meant as patterns.
+    let literal = |item: &&str| named.iter().any(|name| name == item);
+    let patterns: Vec<_> =
+        items.iter().filter(|item| !literal(item)).filter_map(|item| TopicPattern::new(item).ok()).collect();
+    others.retain(|name| !patterns.iter().any(|pattern| pattern.matches(name)));
+
+    let dotted = named.iter().find(|name| name.contains('.'))?;
+    (!others.is_empty()).then(|| {
+        format!(
+            "--topic is a regular expression, so {text} also matches {}. To match only a dot, write '{}'",
+            join(&others, ", "),
+            dotted.replace('.', "\\.")
+        )
+    })
+}
+
 /// True for the topics that a tool shows.
 pub(crate) fn is_shown(topic: &str, pattern: Option<&TopicPattern>, exclude_internal: bool) -> bool {
     pattern.is_none_or(|pattern| pattern.matches(topic)) && !(exclude_internal && is_internal_topic(topic))

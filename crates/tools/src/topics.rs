@@ -8,7 +8,7 @@ use kafka_protocol::messages::describe_topic_partitions_response::DescribeTopicP
 use kafka_protocol::messages::{BrokerId, DescribeTopicPartitionsRequest, TopicName};
 use uuid::Uuid;
 
-use super::options::{Connect, TopicPattern, is_shown, join};
+use super::options::{Connect, TopicPattern, is_shown, join, unintended_matches};
 use super::{Output, Tool};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, kafka_id, parse_kafka_id};
@@ -221,12 +221,21 @@ async fn chosen(cluster: &Cluster, options: &Options) -> Result<Vec<String>, Fai
     }
 }
 
+/// Like [`chosen`], for a change that cannot be undone.
+async fn chosen_for_change(cluster: &Cluster, options: &Options) -> Result<Vec<String>, Failure> {
+    let names = chosen(cluster, options).await?;
+    if let Some(warning) = options.topic.as_deref().and_then(|text| unintended_matches(text, &names)) {
+        klamm_command::warn(&warning);
+    }
+    Ok(names)
+}
+
 async fn delete(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
-    topics::delete(cluster, &chosen(cluster, options).await?).await
+    topics::delete(cluster, &chosen_for_change(cluster, options).await?).await
 }
 
 async fn alter(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
-    let names = chosen(cluster, options).await?;
+    let names = chosen_for_change(cluster, options).await?;
     if names.is_empty() {
         return Ok(());
     }

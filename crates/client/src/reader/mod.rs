@@ -20,6 +20,7 @@ pub use chunks::{Chunk, Chunks, FETCH_BYTES_MAX, Outcome};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, TimestampMs, TopicPartition};
 use klamm_protocol::batch::{BatchView, RecordView, Records};
+use klamm_protocol::compression::Compression;
 
 const FETCH_BYTES: i32 = 1 << 20;
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
@@ -120,6 +121,8 @@ pub struct Reader {
     fetched: Offset,
     batches: VecDeque<BatchView>,
     records: Option<Records>,
+    /// True if the batch of `records` is compressed.
+    is_compressed: bool,
     /// True if compaction or retention has removed records of the extent.
     has_gap: bool,
 }
@@ -134,6 +137,7 @@ impl Reader {
             fetched: extent.start,
             batches: VecDeque::new(),
             records: None,
+            is_compressed: false,
             has_gap: false,
         }
     }
@@ -154,6 +158,7 @@ impl Reader {
             }
             if let Some(batch) = self.batches.pop_front() {
                 check_crc(&self.extent.partition, &batch)?;
+                self.is_compressed = batch.compression() != Some(Compression::None);
                 self.records = Some(batch.records().map_err(|error| invalid(&error))?);
             } else if self.fetched < self.extent.stable {
                 let limit = self.cluster.config().api_timeout;
@@ -246,6 +251,8 @@ pub struct Scan {
     pub expired: Range<Offset>,
     /// True if keys may be missing, as the end was moved too often.
     pub may_lack_keys: bool,
+    /// True if a record that was read is stored with compression.
+    pub has_compression: bool,
 }
 
 impl Scan {
@@ -255,6 +262,7 @@ impl Scan {
             extensions: 0,
             expired: extent.start..extent.start,
             may_lack_keys: false,
+            has_compression: false,
         }
     }
 
@@ -267,7 +275,10 @@ impl Scan {
     pub async fn next(&mut self) -> Result<Option<RecordView>, Failure> {
         loop {
             let (extent, has_gap) = match self.reader.next().await {
-                Ok(Some(record)) => return Ok(Some(record)),
+                Ok(Some(record)) => {
+                    self.has_compression |= self.reader.is_compressed;
+                    return Ok(Some(record));
+                }
                 Ok(None) => match self.extended().await? {
                     Some(extent) => (extent, false),
                     None => return Ok(None),

@@ -139,3 +139,47 @@ fn a_throttle_without_its_unit_gets_a_warning() {
         ],
     );
 }
+
+#[test]
+fn a_name_that_also_matches_other_topics_gets_a_warning() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let klamm = Klamm::spawn(&["--topic=shop.orders:1", "--topic=shop-orders:1", "--topic=shop.items:1"]);
+    let others = Some("also matches shop-orders. To match only a dot, write 'shop\\.orders'");
+    check(
+        &klamm,
+        &[
+            (&format!("dump {} --topic shop.orders", scratch.path().display()), others),
+            (
+                "topics --alter --partitions 2 --topic shop.items,shop.orders",
+                Some("also matches shop-orders."),
+            ),
+            ("topics --alter --partitions 3 --topic shop.orders,shop-orders", None),
+            ("topics --alter --partitions 4 --topic shop.orders,shop-.*", None),
+            ("topics --delete --topic shop.items", None),
+            ("topics --delete --topic shop.orders", others),
+        ],
+    );
+}
+
+#[test]
+fn a_copy_that_outgrows_its_size_limit_gets_warnings() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let saved = scratch.path().display();
+    let klamm = Klamm::spawn(&[]);
+    printed(klamm.bootstrap(), "topics --create --topic orders --config retention.bytes=500000", "");
+    let lines = format!("{}\n", "x".repeat(900_000)).repeat(10);
+    printed(klamm.bootstrap(), "console-producer --topic orders --compression-codec zstd", &lines);
+
+    let excess = Some("take 9000070 bytes, more than its retention.bytes of 500000");
+    check(
+        &klamm,
+        &[
+            (&format!("dump {saved}/first"), excess),
+            (&format!("dump {saved}/second"), Some("add compression.type in seed.yaml: orders")),
+            ("topics --delete --topic orders", None),
+            (&format!("seed {saved}/first/seed.yaml"), excess),
+            ("configs --alter --topic orders --add-config retention.bytes=10000000", None),
+            (&format!("dump {saved}/third"), None),
+        ],
+    );
+}
