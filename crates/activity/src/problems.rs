@@ -62,6 +62,7 @@ kinds! {
     StrayLogs = "stray_logs", WARNING;
     RetentionHeld = "retention_held", WARNING;
     DamagedRecords = "damaged_records", CRITICAL;
+    DamagedBackup = "damaged_backup", WARNING;
     StaleReplicas = "stale_replicas", WARNING;
     CertificateExpiring = "certificate_expiring", WARNING;
     CertificateExpired = "certificate_expired", CRITICAL;

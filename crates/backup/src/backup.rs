@@ -1,6 +1,6 @@
 //! `klamm backup`: adds the checkpoints of a cluster to a repository.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
@@ -14,12 +14,14 @@ use crate::manifest::{FILES, FORMAT, Manifest, Node};
 use crate::offloaded::{Access, Tier};
 use crate::outcome::SKEW;
 use crate::pace::Pace;
+use crate::read_back::{self, CheckTimes};
 use crate::repository::Repository;
 use crate::series::{self, Contents, Run};
 use crate::upload::{self, Work};
 use crate::verdict::{State, Verdict};
 use crate::wire::{Ask, Request};
 use crate::{overlap, parallel, room, source};
+use klamm_metadata::recover::ShortList;
 
 /// A run downloads no segments, so it cannot call them verified.
 const TIER_UNCHECKED: &str = "It keeps deleted ones for klamm.log.preserve.ms, and --verify checks them";
@@ -78,6 +80,7 @@ pub(crate) fn run(
         // Checkpoints keep the nodes from freeing disk space, and pruning may take long.
         drop(held);
         run.publish(&manifest)?;
+        text += &read_back::record(repository, &run.findings.lock().checked, created.as_millisecond());
         // The listing reads an object for every segment, so only a run that prunes pays for it.
         let listed = terms.keep.map(|_| tier.missing(&manifest)).transpose()?;
         let problem =
@@ -90,7 +93,8 @@ pub(crate) fn run(
         {
             text += &format!("Warning: the cluster's metrics and console do not show this backup: {error}\n");
         }
-        let text = conclude(&run, &manifest.writer, text, &verdict, terms.keep, &mut tier)?;
+        let alert = || ask(first_node, Request::Damage).map(drop);
+        let text = conclude(&run, &manifest, text, &verdict, terms, &mut tier, &alert)?;
         if verdict.state == State::Complete || manifest.is_incomplete || terms.allows_incomplete {
             return Ok(text);
         }
@@ -153,7 +157,7 @@ fn fill(
         }
         if let Err(error) = upload::verify(held, &pace.stage("verified", node.bytes())) {
             pace.check()?;
-            repository.mark_corrupt(&node.files, &suspect)?;
+            repository.mark_corrupt(&suspect)?;
             if !terms.allows_incomplete {
                 return Err(error);
             }
@@ -183,34 +187,86 @@ fn fill(
     pace.check().map(|()| sizes)
 }
 
-/// Prunes, and adds the last lines.
+/// Prunes, and adds the last lines. `alert` tells the cluster of damage.
 fn conclude(
     run: &Run<'_>,
-    writer: &Writer,
+    manifest: &Manifest,
     mut text: String,
     verdict: &Verdict,
-    keep: Option<usize>,
+    terms: Terms<'_>,
     tier: &mut Tier<'_>,
+    alert: &dyn Fn() -> Result<()>,
 ) -> Result<String> {
+    let pruned = run.prune(terms.keep, &manifest.writer, |manifest| tier.missing(manifest));
+
     text += &verdict.lacks;
-    if let Some(rival) = &writer.rival {
-        text += &format!(
-            "Warning: a restored copy of this cluster has backups here too, so a restore needs --id. If this is the real \
-             cluster, run this command once with --take-over {rival}. Otherwise stop its backups.\n"
-        );
+    text += &describe_claim(run, &manifest.writer, terms);
+    let damage = describe_damage(run);
+    text += &damage;
+    if !damage.is_empty()
+        && let Err(error) = alert()
+    {
+        text += &format!("Warning: the cluster's alerts do not show this damage: {error}\n");
     }
-    let (id, last) = (&run.id, format!("The backup in {} is {}.", run.repository.shown, verdict.summary()));
-    match run.prune(keep, writer, |manifest| tier.missing(manifest)) {
+
+    if verdict.state != State::Damaged {
+        let oldest = CheckTimes::read(run.repository).oldest(manifest);
+        text += &format!("Each of the backup's files was last checked at {oldest} or later.\n");
+    }
+
+    let id = &run.id;
+    let last = format!("The backup in {} is {}.", run.repository.shown, verdict.summary());
+    match pruned {
         Ok(0) => Ok(format!("{text}Its id is {id}.\n{last}")),
         Ok(count) => Ok(format!("{text}Its id is {id}. {count} older backup(s) were deleted.\n{last}")),
         // Credentials that cannot delete protect the backups.
-        Err(error) if keep.is_none() => {
+        Err(error) if terms.keep.is_none() => {
             Ok(format!("{text}Warning: unused files were not deleted: {error}\nIts id is {id}.\n{last}"))
         }
         Err(error) => {
             failed(format!("{text}Its id is {id}.\n{last}\nBut older ones were not deleted: {error}"))
         }
     }
+}
+
+/// Returns the lines about a takeover and a fork.
+fn describe_claim(run: &Run<'_>, writer: &Writer, terms: Terms<'_>) -> String {
+    let mut text = match terms.takeover {
+        Some(id) if run.contents.is_taken_over_by(writer) => {
+            format!("This cluster has taken over from the one that made backup {id}, whose runs now fail.\n")
+        }
+        Some(id) => format!(
+            "The cluster that made backup {id} was shut out before, so --take-over changed nothing.\n"
+        ),
+        None => String::new(),
+    };
+    if let Some(rival) = &writer.rival {
+        text += &format!(
+            "Warning: a restored copy of this cluster has backups here too, so a restore needs --id. If this is the real \
+             cluster, run this command with --take-over {rival}. Otherwise stop its backups.\n"
+        );
+    }
+    text
+}
+
+/// Returns the lines about the damage in the repository, or none.
+fn describe_damage(run: &Run<'_>) -> String {
+    let findings = run.findings.lock();
+    let mut text = String::new();
+    if !findings.replaced.is_empty() {
+        text += &format!(
+            "Warning: these files were damaged or unreadable, and have been uploaded again: {}. Check the storage of {}.\n",
+            ShortList(&findings.replaced),
+            run.repository.shown
+        );
+    }
+    if !findings.damaged_backups.is_empty() {
+        text += &format!(
+            "Warning: these backups are DAMAGED: {}. To give one up, delete its manifest.\n",
+            ShortList(&findings.damaged_backups)
+        );
+    }
+    text
 }
 
 /// Refuses partitions that a restore would not bring back completely, unless the terms allow them.
@@ -228,14 +284,20 @@ fn check_gaps(Manifest { gaps, .. }: &Manifest, terms: Terms<'_>) -> Result<()> 
 fn copy(held: &[Held<'_>], run: &Run<'_>, scope: &Scope, pace: Pace<'_>) -> Result<Vec<Node>> {
     let has_failed = AtomicBool::new(false);
     let is_interrupted = || has_failed.load(Ordering::Relaxed) || (pace.is_interrupted)();
-    let work = held.iter().map(|one| Work::of(one, &run.contents));
-    let bytes =
-        work.fold(0, |sum, one| one.uploaded_bytes.saturating_add(one.verified_bytes).saturating_add(sum));
+
+    let reusable = held.iter().flat_map(|one| upload::reusable(one, &run.contents)).collect();
+    let due = CheckTimes::read(run.repository).due(reusable, run.contents.newest_ms());
+    let mut bytes = due.iter().fold(0_u64, |sum, file| sum.saturating_add(file.bytes));
+    let due: HashSet<_> = due.iter().map(|file| file.object.as_str()).collect();
+
+    for work in held.iter().map(|one| Work::of(one, &run.contents)) {
+        bytes = bytes.saturating_add(work.uploaded_bytes).saturating_add(work.verified_bytes);
+    }
     let (stage, threads) =
         (Pace { is_interrupted: &is_interrupted, ..pace }.stage("copied or verified", bytes), held.len());
     parallel::map(held.iter().collect(), threads, |held| {
-        let files =
-            upload::copy(held, run, &stage).inspect_err(|_| has_failed.store(true, Ordering::Relaxed))?;
+        let files = upload::copy(held, run, &due, &stage)
+            .inspect_err(|_| has_failed.store(true, Ordering::Relaxed))?;
         Ok(Node {
             id: held.node,
             metadata_offset: held.listing.metadata_offset,

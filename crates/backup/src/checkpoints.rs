@@ -146,7 +146,7 @@ impl Checkpoints {
             }
             Request::Resume { pause } => return json(&self.pauses.end(pause)),
             // The caller records it.
-            Request::Attempt | Request::Complete { .. } => return Ok(Bytes::new()),
+            Request::Attempt | Request::Complete { .. } | Request::Damage => return Ok(Bytes::new()),
             Request::Flush => spawn_blocking(move || {
                 this.store.prepare_checkpoint()?;
                 json(&true)

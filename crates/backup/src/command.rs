@@ -66,7 +66,7 @@ struct Backup {
     /// Keep a backup that lacks partitions, or records of partitions that were not in sync on the copied brokers
     #[arg(long)]
     allow_incomplete: bool,
-    /// Continue the backups of another copy of this cluster, whose newest backup has this id. Later runs prune them
+    /// Succeed the copy of this cluster that made this backup: its runs fail from now on, and --keep prunes its backups
     #[arg(long, value_name = "ID", conflicts_with = "reading")]
     take_over: Option<String>,
     /// Only list the backups in the location
@@ -180,7 +180,14 @@ impl RestoreSources {
             restore::run(&order, &runtime, pace)
         };
         let start = Start { data: &data, remote: remote.as_deref(), instance_credentials };
-        Ok(copying.supervise(work).await?.print(output, start)?)
+        let outcome = copying.supervise(work).await?;
+        outcome.print(output, start)?;
+        output.flush()?;
+        if let Some(advice) = outcome.takeover_advice() {
+            // Scripts compare the report, and take the start command from its last line. A closed standard error has no reader.
+            let _ = writeln!(io::stderr(), "{advice}");
+        }
+        Ok(())
     }
 }
 

@@ -9,11 +9,16 @@ use crate::losses;
 use crate::manifest::FILES;
 use crate::offloaded::{Access, Tier};
 use crate::pace::Pace;
+use crate::read_back::{self, CheckTimes};
 use crate::repository::Repository;
 use crate::source;
 use crate::verdict::{State, Verdict};
+use klamm_base::clock::Clock;
 
-const COLUMNS: [(&str, usize); 5] = [("ID", 2), ("TIME", 4), ("STATE", 5), ("NODES", 5), ("SIZE", 0)];
+const COLUMNS: [(&str, usize); 7] =
+    [("ID", 2), ("TIME", 4), ("STATE", 5), ("NODES", 5), ("SIZE", 4), ("CLUSTER", 7), ("OLDEST-CHECK", 0)];
+/// Index of the column that is shown only if a restored cluster has made a backup.
+const CLUSTER_COLUMN: usize = 5;
 
 /// The backups of a location, the oldest first.
 pub(crate) struct Table {
@@ -28,11 +33,12 @@ pub(crate) fn list(repository: &Repository, access: Access<'_>) -> Result<Table>
         (repository.ids()?, Table { columns: COLUMNS.into(), rows: Vec::new(), notes: String::new() });
     let only = ids.is_empty().then(|| repository.choose(None)).transpose()?;
     let sizes = only.as_ref().map_or_else(|| repository.list(FILES), |only| repository.sizes(only))?;
+    let checks = CheckTimes::read(repository);
     let all = ids.iter().rev().map(|id| (id.as_str(), repository.manifest(id)));
     let (mut tier, mut noted, mut has_copies) = (None, BTreeSet::new(), false);
     for (id, manifest) in all.chain(only.map(|only| ("-", Ok(only)))) {
         if let Err(BackupError::Failed(_)) = manifest {
-            table.rows.push([id, "-", State::Damaged.name(), "-", "-", "-"].map(str::to_owned).into());
+            table.rows.push([id, "-", State::Damaged.name(), "-", "-", "-", "-"].map(str::to_owned).into());
             continue;
         }
         let manifest = manifest?;
@@ -51,13 +57,17 @@ pub(crate) fn list(repository: &Repository, access: Access<'_>) -> Result<Table>
         let nodes = klamm_command::join(manifest.nodes.iter().map(|node| node.id), ",");
         let (size, writer) = (HumanBytes(manifest.bytes()).to_string(), manifest.writer.lineage.to_string());
         has_copies |= !manifest.writer.lineage.0.is_empty();
-        table.rows.push(vec![id.to_owned(), manifest.created, state.name().to_owned(), nodes, size, writer]);
+        let checked = checks.oldest(&manifest);
+        let state = state.name().to_owned();
+        table.rows.push(vec![id.to_owned(), manifest.created, state, nodes, size, writer, checked]);
     }
-    if has_copies {
-        table.columns.splice(COLUMNS.len() - 1.., [("SIZE", 4), ("CLUSTER", 0)]);
+    if !has_copies {
+        table.columns.remove(CLUSTER_COLUMN);
+        for row in &mut table.rows {
+            row.remove(CLUSTER_COLUMN);
+        }
     }
     table.rows.reverse();
-    table.rows.iter_mut().for_each(|row| row.truncate(table.columns.len()));
     Ok(table)
 }
 
@@ -72,6 +82,7 @@ pub(crate) fn verify(
     let (newer, was_incomplete) =
         (repository.newer_than(&manifest)?, manifest.is_incomplete || manifest.format == 1);
     let mut tier = Tier::open(access, &manifest, &repository.runtime)?;
+    let began_ms = Clock::system().now_ms();
     source::verify_and_mark_corrupt(repository, &mut manifest, pace)?;
     let stored = repository.sizes(&manifest)?;
     let mut sizes = stored.clone();
@@ -79,6 +90,10 @@ pub(crate) fn verify(
     let missing = tier.missing(&manifest)?;
     let mut verdict = Verdict::of(&manifest, &sizes, &missing);
     verdict.lacks += &damage;
+    if manifest.format > 1 {
+        let objects: Vec<_> = manifest.files().map(|file| file.object.clone()).collect();
+        verdict.lacks += &read_back::record(repository, &objects, began_ms);
+    }
     // Format 1 has no series. Read-only credentials suffice for a verification.
     if sizes != stored && !access.is_recorded_in(&manifest) {
         verdict.lacks += "Warning: this result is not stored for --list and --keep, as the backup does not record this --remote.\n";

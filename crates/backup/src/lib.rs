@@ -4,10 +4,10 @@
 //!
 //! 1. A backup is one point in time: no broker acknowledges a write while the checkpoints are made (`capture`). So it has
 //!    the causes of all that it has.
-//! 2. A backup exists once its manifest does. Its files are written before, never change, and are deleted after the last
-//!    manifest that names them (`series`).
-//! 3. A restore changes no source until the result is verified, and its directory starts only when it is finished
-//!    ([`target`]).
+//! 2. A backup exists once its manifest does. Its files are written before, and are deleted after the last manifest that
+//!    names them (`series`). A file is rewritten only to repair it, with the content that its checksum names (`upload`).
+//! 3. A restore changes no source until the result is verified, except to mark damage. Its directory starts only when it
+//!    is finished ([`target`]).
 //! 4. The new cluster reuses no leader epoch, producer id or schema id, and does not mix with nodes of the lost one
 //!    (`founding`, [`repair`]).
 //! 5. What does not come back, and who will process records again, is reported (`outcome`).
@@ -17,6 +17,7 @@
 //! - on a node: `checkpoints` and `pauses` serve the requests in [`wire`];
 //! - `backup` runs `capture` and `upload`; `lineage` admits its cluster, and `overlap` lets it wait for an earlier run;
 //! - `verdict` decides whether a backup is complete, from `coverage` and `offloaded`; `inspect` lists and verifies;
+//!   `read_back` dates the checks of files, and chooses those that a run repeats;
 //! - `repository` is the location of backups, with a `manifest` for each; `layout` names the files of a node;
 //! - `restore` is the pipeline. Its sources are `source` (a backup) and `bucket` with `tiered` (tiered storage). `merge`
 //!   and `extend` plan the logs, [`repair`] reconciles the coordinators with them, also for `klamm recover`, and
@@ -48,6 +49,7 @@ mod overlap;
 pub mod pace;
 mod parallel;
 mod pauses;
+mod read_back;
 pub mod repair;
 pub mod report;
 mod repository;

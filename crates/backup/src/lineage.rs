@@ -3,8 +3,11 @@
 //! A restored cluster may, unless another has made a backup after the one that it came from. Its original may too, as the
 //! restore may have been a trial. The series has then forked, and only an operator knows which side is real. Until one
 //! takes the series over, the other's backups stay, and a restore has to name its backup.
+//!
+//! A takeover states a result: this cluster succeeds the writer of a backup. It can precede the fork. Once it is decided, its
+//! backup id has no further effect, so a job that keeps the option, or is copied with it, displaces nobody else.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +42,12 @@ impl Lineage {
         let later = self.0.strip_prefix(&writer.0[..]);
         later.is_some_and(|later| later.first().is_none_or(|restore| id <= restore.from.as_str()))
     }
+
+    /// Returns the ancestor that has made this backup, if a restore came from it.
+    fn source_of(&self, id: &str) -> Option<Self> {
+        let depth = self.0.iter().position(|restore| restore.from == id)?;
+        Some(Self(self.0[..depth].to_vec()))
+    }
 }
 
 impl std::fmt::Display for Lineage {
@@ -58,6 +67,9 @@ pub(crate) struct Writer {
     pub rival: Option<String>,
     /// Number of its first ancestors that a takeover has shut out.
     pub displaced: usize,
+    /// Newest backup before the last takeover, which has decided about the writers of all backups up to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settled: Option<String>,
 }
 
 impl Writer {
@@ -70,36 +82,82 @@ impl Writer {
     }
 }
 
-/// Admits a cluster to a series with this newest backup. `takeover` names a backup, so that a copied job cannot repeat it.
+/// The claim of `--take-over`.
+pub(crate) struct Takeover<'a> {
+    /// The backup whose writer this cluster succeeds.
+    pub id: &'a str,
+    /// The writers of that backup, of the newest one and of its rival, by their ids, unless they have been pruned.
+    pub writers: BTreeMap<String, Lineage>,
+}
+
+impl Takeover<'_> {
+    /// Returns the new [`Writer::displaced`], or `None` if the claim has been decided before. `last` has made the newest backup.
+    fn decide(&self, own: &Lineage, last: &Writer, rival: Option<&str>) -> Result<Option<usize>, String> {
+        let id = self.id;
+        let writer = self.writers.get(id).cloned().or_else(|| own.source_of(id));
+        let is_settled = last.settled.as_deref().is_some_and(|settled| id <= settled);
+
+        if let Some(rival) = rival {
+            let is_rivals = writer.is_some() && writer.as_ref() == self.writers.get(rival);
+            if id == rival || (is_rivals && !is_settled) {
+                return Ok(Some(own.0.len()));
+            }
+        }
+
+        let ancestor = writer.as_ref().filter(|writer| *writer != own && own.0.starts_with(&writer.0));
+        let depth = ancestor.map(|ancestor| ancestor.0.len());
+        if depth.map_or(is_settled, |depth| depth < last.displaced) {
+            return Ok(None);
+        }
+        if let Some(rival) = rival {
+            return Err(format!("--take-over: the other cluster's newest backup is {rival}, not {id:?}"));
+        }
+        if let Some(depth) = depth {
+            return Ok(Some(depth + 1));
+        }
+
+        match writer {
+            None => {
+                Err(format!("--take-over: there is no backup {id:?}: klamm backup --list prints the ids"))
+            }
+            Some(writer) if writer == *own => {
+                Err(format!("--take-over: this cluster has made backup {id} itself. Remove the option"))
+            }
+            // Its writer has lost a fork.
+            Some(_) => Ok(None),
+        }
+    }
+}
+
+/// Admits a cluster to a series with this newest backup.
 pub(crate) fn admit(
     lineage: &Lineage,
     newest: Option<(&str, &Writer)>,
-    takeover: Option<&str>,
+    takeover: Option<&Takeover<'_>>,
 ) -> Result<Writer, String> {
-    let own = Writer { lineage: lineage.clone(), ..Writer::default() };
-    let foreign = newest.filter(|(id, writer)| !lineage.includes(id, &writer.lineage));
-    let rival = foreign.map(|(id, _)| id).or_else(|| newest?.1.rival.as_deref());
-    let displaced = newest.map_or(0, |(_, last)| last.displaced);
-    match (takeover, rival, foreign) {
-        (Some(named), Some(rival), _) if named == rival => Ok(Writer { displaced: lineage.0.len(), ..own }),
-        (Some(named), Some(rival), _) => {
-            Err(format!("--take-over: the other cluster's newest backup is {rival}, not {named:?}"))
-        }
-        (Some(_), None, _) => {
-            Err("--take-over: no other cluster competes for this location. Remove the option".to_owned())
-        }
-        (None, _, Some((id, last)))
-            if lineage.0.len() < displaced || !last.lineage.0.starts_with(&lineage.0) =>
-        {
-            Err(format!(
-                "another cluster ({}) has made backup {id} since it diverged from this one ({lineage}). No backup was made. If this \
-             is a trial or an outdated cluster, give it a location of its own. If it replaces the other one, stop that \
-             one's backups, and run this command once with --take-over {id}",
-                last.lineage
-            ))
-        }
-        (None, ..) => Ok(Writer { rival: rival.map(str::to_owned), displaced, ..own }),
+    let last = newest.map(|(_, writer)| writer.clone()).unwrap_or_default();
+    let newest = newest.map(|(id, _)| id);
+    let foreign = newest.filter(|id| !lineage.includes(id, &last.lineage));
+    let rival = foreign.or(last.rival.as_deref());
+
+    if let Some(takeover) = takeover
+        && let Some(displaced) = takeover.decide(lineage, &last, rival)?
+    {
+        let settled = Some(newest.unwrap_or(takeover.id).to_owned());
+        return Ok(Writer { lineage: lineage.clone(), rival: None, displaced, settled });
     }
+
+    if let Some(id) = foreign
+        && (lineage.0.len() < last.displaced || !last.lineage.0.starts_with(&lineage.0))
+    {
+        return Err(format!(
+            "another cluster ({}) has made backup {id} since it diverged from this one ({lineage}). No backup was made. If this \
+             is a trial or an outdated cluster, give it a location of its own. If it replaces the other one, run this \
+             command with --take-over {id}",
+            last.lineage
+        ));
+    }
+    Ok(Writer { lineage: lineage.clone(), rival: rival.map(str::to_owned), ..last })
 }
 
 /// A backup that records its writer.
@@ -116,8 +174,11 @@ pub(crate) fn writer_of(id: &str, directories: &BTreeSet<String>, others: &[Reco
     let before =
         others.iter().rfind(|other| other.id.as_str() < id).map(|other| (other.id.as_str(), &other.writer));
     // A run that should have been refused has forked the series.
-    let forked =
-        |_| Writer { lineage: lineage.clone(), rival: before.map(|(id, _)| id.to_owned()), displaced: 0 };
+    let forked = |_| Writer {
+        lineage: lineage.clone(),
+        rival: before.map(|(id, _)| id.to_owned()),
+        ..Writer::default()
+    };
     Some(admit(lineage, before, None).unwrap_or_else(forked))
 }
 
@@ -125,27 +186,43 @@ pub(crate) fn writer_of(id: &str, directories: &BTreeSet<String>, others: &[Reco
 mod tests {
     use super::*;
 
-    /// Runs backups after the original's backup 0, from which `a` and `b` were restored. A capital letter takes over.
+    /// Runs backups after the original's backup 0, from which `a` and `b` were restored. A run is the letter of its cluster,
+    /// and the id for `--take-over`, if any. Admitted runs make the backups 1, 2 and so on, of which `kept` stay.
     /// Returns `+` for an admitted run, `?` for one in an undecided fork, and `-` for a refused one.
-    fn series(runs: &str) -> String {
-        let mut newest = ("0".to_owned(), Writer::default());
-        let run = |(number, name): (usize, char)| {
-            let restore = Restore { id: name.to_ascii_lowercase().into(), from: "0".to_owned(), at_ms: 0 };
-            let lineage = Lineage(Vec::from_iter((!"oO".contains(name)).then_some(restore)));
-            let rival = newest.1.rival.as_deref().filter(|_| newest.1.lineage == lineage);
-            let takeover = name.is_uppercase().then_some(rival.unwrap_or(&newest.0));
-            let Ok(writer) = admit(&lineage, Some((&newest.0, &newest.1)), takeover) else { return '-' };
-            newest = ((number + 1).to_string(), writer);
-            if newest.1.rival.is_some() { '?' } else { '+' }
-        };
-        runs.chars().enumerate().map(run).collect()
+    fn series(runs: &str, kept: usize) -> String {
+        let mut backups = vec![("0".to_owned(), Writer::default())];
+        let mut results = String::new();
+        for run in runs.split(' ') {
+            let (name, id) = run.split_at(1);
+            let restore = Restore { id: name.as_bytes()[0].into(), from: "0".to_owned(), at_ms: 0 };
+            let lineage = Lineage(Vec::from_iter((name != "o").then_some(restore)));
+
+            let existing = backups.iter().rev().take(kept);
+            let writers = existing.map(|(id, writer)| (id.clone(), writer.lineage.clone())).collect();
+            let takeover = (!id.is_empty()).then_some(Takeover { id, writers });
+            let newest = backups.last().map(|(id, writer)| (id.as_str(), writer));
+
+            let Ok(writer) = admit(&lineage, newest, takeover.as_ref()) else {
+                results.push('-');
+                continue;
+            };
+            results.push(if writer.rival.is_some() { '?' } else { '+' });
+            backups.push((backups.len().to_string(), writer));
+        }
+        results
+    }
+
+    /// Checks that the results do not depend on pruning.
+    #[track_caller]
+    fn check(runs: &str, expected: &str) {
+        assert_eq!([series(runs, 1), series(runs, 10)], [expected; 2], "{runs}");
     }
 
     #[test]
     fn a_second_restore_keeps_a_takeover_and_spares_the_other_ancestors_for_a_week() {
         let restore = |id: u32| Restore { id, from: id.to_string(), at_ms: id.into() };
         let second = |displaced| {
-            let first = Writer { lineage: Lineage(vec![restore(0)]), rival: None, displaced };
+            let first = Writer { lineage: Lineage(vec![restore(0)]), displaced, ..Writer::default() };
             admit(&Lineage(vec![restore(0), restore(1)]), Some(("1", &first)), None).expect("a descendant")
         };
         assert!(admit(&Lineage::default(), Some(("2", &second(1))), None).is_err());
@@ -158,10 +235,41 @@ mod tests {
 
     #[test]
     fn a_copy_continues_the_series_only_if_nobody_has_written_since_or_it_takes_over() {
-        for (runs, expected) in
-            [("aab", "++-"), ("oao", "+-+"), ("oAaoA", "+++--"), ("aoaoOoa", "+?-?++-"), ("aoAao", "+?++-")]
-        {
-            assert_eq!(series(runs), expected, "{runs}");
-        }
+        check("a a b", "++-");
+        check("o a o", "+-+");
+        check("o a1 a o", "+++-");
+        check("a o a o o1 o a", "+?-?++-");
+        check("a o a2 a o", "+?++-");
+    }
+
+    #[test]
+    fn a_takeover_works_before_and_after_the_original_returns() {
+        check("a0 o a", "+-+");
+        check("a a0 o a", "++-+");
+        check("o o a0 o a", "+++-+");
+        check("a o a0 o a", "+?+-+");
+    }
+
+    #[test]
+    fn a_job_may_keep_its_takeover() {
+        check("a0 a0 o a0", "++-+");
+        check("o a1 a1 a1 o", "++++-");
+        check("a o1 o1 o1 a", "++++-");
+    }
+
+    #[test]
+    fn a_decided_takeover_displaces_nobody_again() {
+        // The job is copied to another restored cluster.
+        check("a0 b0 a", "+-+");
+        // The decision is reversed, and the loser's job keeps running.
+        check("a0 o1 a0 o", "++-+");
+        check("a o1 a2 o1 a", "+++-+");
+    }
+
+    #[test]
+    fn a_takeover_needs_a_backup_of_the_cluster_that_it_displaces() {
+        check("a9 o0", "--");
+        check("a a1", "+-");
+        check("b a0", "+-");
     }
 }

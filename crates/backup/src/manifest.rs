@@ -151,6 +151,11 @@ pub(crate) fn is_object(name: &str) -> bool {
 }
 
 impl Entry {
+    /// Time of the backup that has uploaded the copy. `None` in format 1.
+    pub fn upload_second(&self) -> Option<i64> {
+        second_of(self.object.strip_prefix(FILES)?.strip_prefix('/')?)
+    }
+
     /// Name of the empty object by which a verification marks the copy as corrupt.
     pub fn corruption_marker(&self) -> String {
         format!("{}{CORRUPT}", self.object)
@@ -206,10 +211,7 @@ impl Manifest {
 
     /// Id of a backup of format 2. Each has files of its own, which are named after it.
     pub fn id(&self) -> Option<String> {
-        self.files()
-            .filter_map(|file| second_of(file.object.strip_prefix(FILES)?.strip_prefix('/')?))
-            .max()
-            .map(id_at)
+        self.files().filter_map(Entry::upload_second).max().map(id_at)
     }
 
     pub fn created_ms(&self) -> TimestampMs {

@@ -100,6 +100,16 @@ impl Outcome {
         }
     }
 
+    /// Says how the new cluster secures the location of its backups. With newer backups, the report's warning does.
+    pub fn takeover_advice(&self) -> Option<String> {
+        let backed = self.backed.as_ref().filter(|backed| backed.newer.is_empty() && !self.is_dry_run)?;
+        Some(format!(
+            "If this cluster replaces the original, back it up with --take-over {}. Otherwise the original stops its \
+             backups if it returns.",
+            backed.manifest.id()?
+        ))
+    }
+
     pub fn print(&self, output: Output<'_>, start: Start<'_>) -> io::Result<()> {
         self.backed.iter().try_for_each(|backed| print_backup(output, backed))?;
         self.extension

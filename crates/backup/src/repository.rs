@@ -253,16 +253,27 @@ impl Repository {
         flawed.map_or(Ok(()), Err)
     }
 
-    /// Marks the `corrupt` ones of these files, so that the next backup uploads them again, and unmarks repaired ones.
-    pub fn mark_corrupt(&self, files: &[Entry], corrupt: &[&Entry]) -> Result<()> {
+    /// Marks files as corrupt, so that their backups count as damaged, and the next run uploads them again.
+    pub fn mark_corrupt(&self, files: &[&Entry]) -> Result<()> {
         let sizes = self.list(FILES)?;
-        files.iter().filter(|file| manifest::is_object(&file.object)).try_for_each(|file| {
+        for file in files.iter().filter(|file| manifest::is_object(&file.object)) {
             let marker = file.corruption_marker();
-            match (corrupt.contains(&file), sizes.contains_key(&marker)) {
-                (true, false) => self.put(&marker, Bytes::new()),
-                (false, true) => self.delete(&marker),
-                (true, true) | (false, false) => Ok(()),
+            if !sizes.contains_key(&marker) {
+                self.put(&marker, Bytes::new())?;
             }
-        })
+        }
+        Ok(())
+    }
+
+    /// Removes the marks of files that are intact again.
+    pub fn mark_intact(&self, files: &[&Entry]) -> Result<()> {
+        let sizes = self.list(FILES)?;
+        for file in files {
+            let marker = file.corruption_marker();
+            if sizes.contains_key(&marker) {
+                self.delete(&marker)?;
+            }
+        }
+        Ok(())
     }
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use tokio::runtime::Handle;
 
 use crate::bucket::Remote;
-use crate::coverage::{self, Census};
+use crate::coverage;
 use crate::error::{Result, failed};
 use crate::founding::{self, Identity, Member};
 use crate::manifest::{Manifest, id_at, node_directory};
@@ -17,7 +17,7 @@ use crate::outcome::{Backed, Outcome};
 use crate::pace::Pace;
 use crate::repair::{Logs, Repairs, Reset};
 use crate::repository::Repository;
-use crate::source::{self, Flawed, Placement};
+use crate::source::{self, Placement, Scrub};
 use crate::target::{NewDataDirectory, STAGING};
 use crate::verdict::{State, Verdict};
 use crate::{defaults, extend, losses, merge, retention, room};
@@ -218,16 +218,11 @@ fn open_backup(
     for node in &manifest.nodes {
         let temporary = scratch.join(node_directory(node.id));
         let place = if opened.is_empty() { first } else { (&*temporary, Placement::Temporary) };
-        let Flawed { suspect, corrupt } = source::fetch(repository, node, place, &stage)?;
-        source::refuse_corrupt(
-            repository,
-            &corrupt,
-            "After klamm backup --verify, later backups do not reuse it",
-        )?;
-        let recovery = source::open(repository, &manifest.cluster_id, node, place.0)?;
-        is_intact &= suspect.is_empty() || source::scrub(node, &recovery, pace)?;
-        censuses.push(Census::of_checkpoint(node, &recovery)?);
-        opened.push(recovery);
+        let checkpoint =
+            source::open(repository, &manifest.cluster_id, node, place, Scrub::OnSuspicion, &stage, pace)?;
+        is_intact &= checkpoint.damaged.is_empty();
+        censuses.push(checkpoint.census);
+        opened.push(checkpoint.recovery);
     }
     let images = opened.iter().rev().map(Recovery::original_image);
     let image = images.max_by_key(|image| (image.epoch, image.offset)).cloned().unwrap_or_else(Image::empty);
@@ -248,7 +243,7 @@ fn open_backup(
             .retain(|one| (&*one.partition.topic, one.partition.partition) != (&*log.topic, log.partition));
     }
     let mut verdict = Verdict::of(&manifest, &sizes, &missing);
-    // A restore marks nothing.
+    // A read-only repository has no marks of this restore.
     verdict.state = if is_intact { verdict.state } else { State::Damaged };
     let newer = repository.newer_than(&manifest)?;
     Ok(Stores { opened, image, logs, backed: Some(Backed { manifest, partitions, verdict, newer }) })

@@ -4,7 +4,7 @@
 //! for files to reuse, and reads it after it has deleted manifests and before it deletes their files. So no run deletes a
 //! file that another one relies on. That needs read-after-write consistency, which S3, Azure and Google document.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -12,14 +12,14 @@ use parking_lot::Mutex;
 
 use crate::capture::Preference;
 use crate::error::{BackupError, Result, at, failed};
-use crate::lineage::{self, Writer};
+use crate::lineage::{self, Takeover, Writer};
 use crate::manifest::{self, CORRUPT, Entry, FILES, FORMAT, Manifest};
 use crate::offloaded::Missing;
 use crate::repository::{MANIFESTS, NEWEST, Repository, UNFINISHED, manifest_name};
 use crate::verdict::State;
 use crate::{layout, parallel, target};
 use klamm_base::process::private;
-use klamm_base::types::NodeId;
+use klamm_base::types::{NodeId, TimestampMs};
 
 /// Object with the name of the latest run.
 const WRITER: &str = "writer";
@@ -54,6 +54,8 @@ pub(crate) struct Contents {
     published: Known,
     /// Files of interrupted runs.
     uploaded: Known,
+    /// Published files whose copies are missing, have another size, or are marked as corrupt.
+    damaged: Known,
 }
 
 impl Contents {
@@ -83,7 +85,10 @@ impl Contents {
             }
             let files =
                 manifest.nodes.into_iter().filter(|node| wanted.remove(&node.id)).flat_map(|node| node.files);
-            files.filter(exists).for_each(|one| contents.published.add(one));
+            for file in files {
+                let known = if exists(&file) { &mut contents.published } else { &mut contents.damaged };
+                known.add(file);
+            }
             if wanted.is_empty() {
                 break;
             }
@@ -109,7 +114,8 @@ impl Contents {
                 writer.lineage.clone_from(&new.writer.lineage);
             }
             let newest = newest.as_ref().map(|(id, writer)| (id.as_str(), writer));
-            return lineage::admit(&new.writer.lineage, newest, takeover)
+            let takeover = takeover.map(|id| self.takeover(repository, id)).transpose()?;
+            return lineage::admit(&new.writer.lineage, newest, takeover.as_ref())
                 .or_else(|refusal| failed(format!("{}: {refusal}", repository.shown)));
         }
         failed(format!(
@@ -117,6 +123,44 @@ impl Contents {
              lost its data, restore it with klamm restore. Otherwise choose another location",
             repository.shown
         ))
+    }
+
+    /// Looks up the writers that decide a takeover.
+    fn takeover<'a>(&self, repository: &Repository, id: &'a str) -> Result<Takeover<'a>> {
+        if manifest::second_of(id).map(manifest::id_at).as_deref() != Some(id) {
+            return failed(format!("--take-over: {id:?} is no backup id: klamm backup --list prints them"));
+        }
+
+        let mut wanted = vec![id];
+        if let Some((newest, writer)) = &self.newest {
+            wanted.push(newest);
+            wanted.extend(writer.rival.as_deref());
+        }
+        let mut writers = BTreeMap::new();
+        for id in wanted {
+            match repository.manifest(id) {
+                Ok(manifest) => drop(writers.insert(id.to_owned(), manifest.writer.lineage)),
+                // It has been pruned, or is damaged.
+                Err(BackupError::Failed(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(Takeover { id, writers })
+    }
+
+    /// True if the admission of this writer was a takeover.
+    pub fn is_taken_over_by(&self, writer: &Writer) -> bool {
+        writer.settled.as_ref() != self.newest.as_ref().and_then(|(_, last)| last.settled.as_ref())
+    }
+
+    /// Time of the newest backup; 0 without one.
+    pub fn newest_ms(&self) -> TimestampMs {
+        self.newest.as_ref().and_then(|(id, _)| manifest::second_of(id)).unwrap_or(0) * 1_000
+    }
+
+    /// Returns the copy of a file that is known to be damaged.
+    pub fn damaged_copy_of(&self, origin: Option<&String>, path: &str, bytes: u64) -> Option<&Entry> {
+        self.damaged.get(origin, path, bytes)
     }
 
     /// Returns the copy of a file, if the repository has one.
@@ -163,6 +207,17 @@ fn leftovers(repository: &Repository) -> Result<Vec<std::path::PathBuf>> {
     }
 }
 
+/// What a run has learned about its repository.
+#[derive(Default)]
+pub(crate) struct Findings {
+    /// Objects that it has uploaded or read back.
+    pub checked: Vec<String>,
+    /// Damaged objects whose content it has uploaded again.
+    pub replaced: Vec<String>,
+    /// Ids of the damaged backups that stay, the newest first.
+    pub damaged_backups: Vec<String>,
+}
+
 /// A run that owns a repository.
 pub(crate) struct Run<'a> {
     pub repository: &'a Repository,
@@ -173,6 +228,7 @@ pub(crate) struct Run<'a> {
     name: String,
     /// Files that the next run can reuse, and when they were saved.
     progress: Mutex<(Vec<Entry>, Instant)>,
+    pub findings: Mutex<Findings>,
 }
 
 impl<'a> Run<'a> {
@@ -194,13 +250,15 @@ impl<'a> Run<'a> {
         let name = format!("{id}-{:08x}", rand::random::<u32>());
         repository.put(WRITER, name.clone().into())?;
         let contents = Contents::read(repository, nodes)?;
+        let mut findings = Findings::default();
         // This run will replace the intact copy.
         if let Some(newest) = repository.ids()?.pop().filter(|newest| repository.has_invalid_manifest(newest))
         {
             repository.put(&manifest_name(&newest), json(&repository.manifest(&newest)?)?)?;
+            findings.replaced.push(manifest_name(&newest));
         }
         let progress = Mutex::new((contents.uploaded.0.values().cloned().collect(), Instant::now()));
-        let run = Self { repository, contents, id, name, progress };
+        let run = Self { repository, contents, id, name, progress, findings: Mutex::new(findings) };
         run.save_progress()?;
         Ok(run)
     }
@@ -228,6 +286,7 @@ impl<'a> Run<'a> {
 
     /// Notes an uploaded or checked file, and returns it.
     pub fn add(&self, entry: Entry) -> Result<Entry> {
+        self.findings.lock().checked.push(entry.object.clone());
         let mut progress = self.progress.lock();
         progress.0.push(entry.clone());
         // A longer list is saved less often, so that the cost stays linear.
@@ -263,7 +322,7 @@ impl<'a> Run<'a> {
     /// Deletes all but the newest `keep` backups and the newest complete one, and then all files without a backup. Damaged
     /// backups displace only each other, and those of a rival stay. One that lacks tiered segments counts like any other,
     /// as retention deletes those of every backup in the end.
-    /// Returns the number of deleted backups.
+    /// Returns the number of deleted backups, and notes the damaged ones that stay.
     pub fn prune(
         &self,
         keep: Option<usize>,
@@ -286,7 +345,11 @@ impl<'a> Run<'a> {
                 expired.push(id);
                 continue;
             }
-            let manifest = kept_manifest(repository, &id)?;
+            let manifest = kept_manifest(repository, &id).inspect_err(|error| {
+                if matches!(error, BackupError::Failed(_)) {
+                    self.findings.lock().damaged_backups.push(id.clone());
+                }
+            })?;
             let lineage = &manifest.writer.lineage;
             let is_rivals = writer.rival.is_some() && !writer.lineage.includes(&id, lineage);
             let mut is_kept = true;
@@ -306,6 +369,9 @@ impl<'a> Run<'a> {
                 }
             }
             if is_kept {
+                if State::of(&manifest, &sizes, &Ok(Vec::new())) == State::Damaged {
+                    self.findings.lock().damaged_backups.push(id);
+                }
                 used.extend(manifest.nodes.into_iter().flat_map(|node| node.files).map(|file| file.object));
             } else {
                 expired.push(id);

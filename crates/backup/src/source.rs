@@ -1,4 +1,4 @@
-//! Opens and verifies the checkpoints in a backup.
+//! Opens and verifies the checkpoints in a backup. The damage that it finds is marked in the repository.
 
 use std::collections::HashSet;
 use std::fs;
@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::path::Path;
 
 use crate::coverage::{Census, has_holes};
-use crate::error::{BackupError, Result, at, damaged};
+use crate::error::{BackupError, Result, at, damaged, failed};
 use crate::manifest::{Checksum, Entry, Manifest, Node, inner_check, node_directory};
 use crate::pace::{Pace, Stage};
 use crate::repository::Repository;
@@ -53,13 +53,90 @@ pub(crate) enum Condition {
 }
 
 /// The files of a node that are not intact.
-pub(crate) struct Flawed<'a> {
-    pub suspect: Vec<&'a Entry>,
-    pub corrupt: Vec<&'a Entry>,
+struct Flawed<'a> {
+    suspect: Vec<&'a Entry>,
+    corrupt: Vec<&'a Entry>,
+}
+
+/// When [`open`] reads every value of a checkpoint, beside the checksums of its files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scrub {
+    Always,
+    /// If a file is [`Condition::Suspect`].
+    OnSuspicion,
+}
+
+/// An opened checkpoint.
+pub(crate) struct Opened<'a> {
+    pub recovery: Recovery,
+    pub census: Census,
+    /// Files that may hold its damaged records. Empty if it has none.
+    pub damaged: Vec<&'a Entry>,
+}
+
+/// Makes `place` a data directory with a node's checkpoint, and opens it. Fails for any damage but that of records, which
+/// their logs then know.
+pub(crate) fn open<'a>(
+    repository: &Repository,
+    cluster_id: &str,
+    node: &'a Node,
+    place: (&Path, Placement),
+    when: Scrub,
+    stage: &Stage<'_>,
+    pace: Pace<'_>,
+) -> Result<Opened<'a>> {
+    let Flawed { suspect, corrupt } = fetch(repository, node, place, stage)?;
+    if let Some((first, others)) = corrupt.split_first() {
+        let advice = mark(repository, &[&corrupt[..], &suspect].concat());
+        let others =
+            if others.is_empty() { String::new() } else { format!(", nor do {} more files", others.len()) };
+        let problem = format!("does not match its checksum{others}. {advice}");
+        return Err(damaged(&repository.show(&first.object), &problem));
+    }
+
+    let scrubs = when == Scrub::Always || !suspect.is_empty();
+    let has_suspect = !suspect.is_empty();
+    // If no file stands out, none is trusted.
+    let blamed = if has_suspect { suspect } else { node.files.iter().collect() };
+
+    let examined = open_store(repository, cluster_id, node, place.0).and_then(|recovery| {
+        let is_intact = !scrubs || scrub(node, &recovery, pace)?;
+        let census = Census::of_checkpoint(node, &recovery)?;
+        Ok(Opened { recovery, census, damaged: if is_intact { Vec::new() } else { blamed.clone() } })
+    });
+    let error = match examined {
+        Ok(opened) => {
+            if !opened.damaged.is_empty() {
+                // The caller reports the damage, also if the repository is read-only.
+                drop(repository.mark_corrupt(&opened.damaged));
+            }
+            return Ok(opened);
+        }
+        Err(error @ (BackupError::Storage(StorageError::Damaged(_)) | BackupError::Failed(_))) => error,
+        Err(error @ BackupError::Storage(_)) if has_suspect => error,
+        // This machine has a problem.
+        Err(error) => return Err(error),
+    };
+    let advice = mark(repository, &blamed);
+    failed(format!(
+        "the copy of node {} fails verification: {error}\nCheck that node's disk. {advice}",
+        node.id
+    ))
+}
+
+/// Marks files as corrupt, and says what follows from that. The repository may be read-only.
+fn mark(repository: &Repository, files: &[&Entry]) -> String {
+    match repository.mark_corrupt(files) {
+        Ok(()) => "If the cluster still runs, run klamm backup now: it replaces corrupt files".to_owned(),
+        Err(error) => format!(
+            "This could not be recorded ({error}), so later backups may reuse corrupt files: run klamm backup --verify \
+             with write access"
+        ),
+    }
 }
 
 /// Makes `to` a data directory with a node's checkpoint.
-pub(crate) fn fetch<'a>(
+fn fetch<'a>(
     repository: &Repository,
     node: &'a Node,
     (to, placement): (&Path, Placement),
@@ -94,16 +171,8 @@ pub(crate) fn fetch<'a>(
     Ok(Flawed { suspect: those(Condition::Suspect), corrupt: those(Condition::Corrupt) })
 }
 
-/// Fails if there is a corrupt file. `advice` is for the backups of a cluster that still runs.
-pub(crate) fn refuse_corrupt(repository: &Repository, corrupt: &[&Entry], advice: &str) -> Result<()> {
-    let Some((first, others)) = corrupt.split_first() else { return Ok(()) };
-    let others =
-        if others.is_empty() { String::new() } else { format!(", nor do {} more files", others.len()) };
-    Err(damaged(&repository.show(&first.object), &format!("does not match its checksum{others}. {advice}")))
-}
-
 /// Opens a fetched checkpoint.
-pub(crate) fn open(repository: &Repository, cluster_id: &str, node: &Node, to: &Path) -> Result<Recovery> {
+fn open_store(repository: &Repository, cluster_id: &str, node: &Node, to: &Path) -> Result<Recovery> {
     let recovery = Recovery::examine(to, &Controllers::ThisNode)?;
     let (store, shown) = (recovery.logs().store(), format!("node {} in {}", node.id, repository.shown));
     let found = store.properties();
@@ -145,7 +214,7 @@ pub(crate) fn read(
 
 /// Reads every value of an opened checkpoint. Returns false if records are damaged, which their logs then know. Fails if
 /// only something else is.
-pub(crate) fn scrub(node: &Node, opened: &Recovery, pace: Pace<'_>) -> Result<bool> {
+fn scrub(node: &Node, opened: &Recovery, pace: Pace<'_>) -> Result<bool> {
     let (stage, logs) = (pace.stage("verified", node.bytes()), opened.logs());
     match logs.store().verify(|bytes| stage.advance(bytes as u64)) {
         Err(error @ BackupError::Storage(StorageError::Damaged(_))) => {
@@ -180,36 +249,16 @@ pub(crate) fn verify_and_mark_corrupt(
 fn verify_node(repository: &Repository, cluster_id: &str, node: &mut Node, pace: Pace<'_>) -> Result<Census> {
     let scratch = scratch(repository, [&*node].into_iter())?;
     let to = scratch.path().join(node_directory(node.id));
-    let Flawed { mut suspect, corrupt } =
-        fetch(repository, node, (&to, Placement::Temporary), &pace.stage("read back", node.bytes()))?;
-    // Read-only credentials suffice for a verification.
-    let mark = |files: &[&Entry]| match repository.mark_corrupt(&node.files, files) {
-        Ok(()) => "Run klamm backup now: it does not reuse corrupt files".to_owned(),
-        Err(error) => format!("Delete it, or later backups reuse it, as it could not be marked ({error})"),
-    };
-    if !corrupt.is_empty() {
-        refuse_corrupt(repository, &corrupt, &mark(&[&corrupt[..], &suspect].concat()))?;
-    }
-    let examined = open(repository, cluster_id, node, &to)
-        .and_then(|opened| Ok((scrub(node, &opened, pace)?, Census::of_checkpoint(node, &opened)?)));
-    match &examined {
-        Ok((true, _)) => suspect.clear(),
-        Ok((false, _)) | Err(BackupError::Storage(_) | BackupError::Failed(_)) if !suspect.is_empty() => {}
-        // No file stands out, so none is trusted.
-        Ok((false, _)) | Err(BackupError::Storage(StorageError::Damaged(_)) | BackupError::Failed(_)) => {
-            suspect.extend(&node.files)
-        }
-        // This machine has a problem.
-        Err(_) => return examined.map(|(_, census)| census),
-    }
-    let advice = mark(&suspect);
-    let (_, census) = examined.map_err(|error| {
-        BackupError::Failed(format!(
-            "the copy of node {} fails verification: {error}\nCheck that node's disk. {advice}",
-            node.id
-        ))
-    })?;
-    let marked: HashSet<_> = suspect.iter().map(|file| file.path.clone()).collect();
+    let stage = pace.stage("read back", node.bytes());
+    let place = (to.as_path(), Placement::Temporary);
+    let Opened { census, damaged, .. } =
+        open(repository, cluster_id, node, place, Scrub::Always, &stage, pace)?;
+
+    let marked: HashSet<_> = damaged.iter().map(|file| file.path.clone()).collect();
     node.files.iter_mut().for_each(|file| file.is_checked = !marked.contains(&file.path));
+
+    let intact: Vec<_> = node.files.iter().filter(|file| file.is_checked).collect();
+    // Read-only credentials suffice for a verification. A mark that stays keeps its backups damaged.
+    drop(repository.mark_intact(&intact));
     Ok(census)
 }

@@ -1,5 +1,6 @@
-//! Copies the files of a node's checkpoint that the repository lacks.
+//! Copies the files of a node's checkpoint that the repository lacks, or has only with damage.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use crate::capture::Held;
@@ -55,48 +56,112 @@ pub(crate) fn with_renewals<T>(held: &[Held<'_>], work: impl FnOnce() -> T) -> T
     parallel::with_timer(RENEWAL_INTERVAL, renew, work)
 }
 
-/// Returns the entries of all files of the checkpoint.
-pub(crate) fn copy(held: &Held<'_>, run: &Run<'_>, stage: &Stage<'_>) -> Result<Vec<Entry>> {
-    let (listing, repository) = (&held.listing, run.repository);
-    parallel::map(
-        listing.files.iter().enumerate().collect(),
-        parallel::TRANSFERS,
-        |(index, (path, bytes))| {
-            let origin = listing.origins.get(path);
-            match run.contents.copy_of(origin, path, *bytes) {
-                Some(entry) if entry.is_checked => return Ok(entry.clone()),
-                Some(entry) => match source::read(repository, entry, stage, |_| Ok(()))? {
-                    Condition::Corrupt => repository.mark_corrupt(std::slice::from_ref(entry), &[entry])?,
-                    Condition::Suspect => return Ok(entry.clone()),
-                    Condition::Intact => return run.add(Entry { is_checked: true, ..entry.clone() }),
-                },
-                None => {}
-            }
-            let object = run.object_name(held.node, path);
-            let mut upload = Upload::named(repository.bucket()?, object.clone());
-            let sent = send(held, index, &mut upload, run, stage);
-            repository.runtime.block_on(upload.abort());
-            let (sha256, is_checked) = sent?;
-            run.add(Entry {
-                path: path.clone(),
-                bytes: *bytes,
-                sha256,
-                object,
-                origin: origin.cloned(),
-                is_checked,
-            })
-        },
-    )
+/// Returns the copies that a backup of the checkpoint can reuse without reading them.
+pub(crate) fn reusable<'a>(held: &Held<'_>, contents: &'a Contents) -> Vec<&'a Entry> {
+    let listing = &held.listing;
+    let copies =
+        listing.files.iter().map(|(path, bytes)| contents.copy_of(listing.origins.get(path), path, *bytes));
+    copies.flatten().filter(|copy| copy.is_checked).collect()
 }
 
-/// Returns the checksum of the file, and whether those inside it match.
+/// Returns the entries of all files of the checkpoint. It reads the `due` objects back before it reuses them.
+pub(crate) fn copy(
+    held: &Held<'_>,
+    run: &Run<'_>,
+    due: &HashSet<&str>,
+    stage: &Stage<'_>,
+) -> Result<Vec<Entry>> {
+    let files = (0..held.listing.files.len()).collect();
+    parallel::map(files, parallel::TRANSFERS, |file| copy_file(held, file, run, due, stage))
+}
+
+fn copy_file(
+    held: &Held<'_>,
+    file: usize,
+    run: &Run<'_>,
+    due: &HashSet<&str>,
+    stage: &Stage<'_>,
+) -> Result<Entry> {
+    let (path, bytes) = &held.listing.files[file];
+    let origin = held.listing.origins.get(path);
+
+    let mut damaged = run.contents.damaged_copy_of(origin, path, *bytes);
+    if let Some(copy) = run.contents.copy_of(origin, path, *bytes) {
+        if copy.is_checked && !due.contains(copy.object.as_str()) {
+            return Ok(copy.clone());
+        }
+        match source::read(run.repository, copy, stage, |_| Ok(())) {
+            Ok(Condition::Intact) => return run.add(Entry { is_checked: true, ..copy.clone() }),
+            Ok(Condition::Suspect) => return Ok(copy.clone()),
+            Ok(Condition::Corrupt) => run.repository.mark_corrupt(&[copy])?,
+            // This backup must not rely on it. It gets no mark, as the failure may pass.
+            Err(BackupError::Remote(_)) => {}
+            Err(error) => return Err(error),
+        }
+        damaged = Some(copy);
+    }
+
+    if let Some(copy) = damaged {
+        run.findings.lock().replaced.push(copy.object.clone());
+        if repair(held, file, copy, run, stage)? {
+            return run.add(copy.clone());
+        }
+    }
+
+    let object = run.object_name(held.node, path);
+    let Sent { sha256, is_checked } = upload(held, file, &object, None, run, stage)?;
+    run.add(Entry { path: path.clone(), bytes: *bytes, sha256, object, origin: origin.cloned(), is_checked })
+}
+
+/// Writes a damaged copy again, which also repairs the older backups that share it. Returns false if it stays damaged.
+fn repair(held: &Held<'_>, file: usize, copy: &Entry, run: &Run<'_>, stage: &Stage<'_>) -> Result<bool> {
+    // The checksum of an unchecked copy may be that of damaged content.
+    if !copy.is_checked {
+        return Ok(false);
+    }
+    match upload(held, file, &copy.object, Some(&copy.sha256), run, stage) {
+        Ok(sent) => Ok(sent.sha256 == copy.sha256 && run.repository.mark_intact(&[copy]).is_ok()),
+        // The credentials may protect existing files.
+        Err(BackupError::Remote(_)) => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+/// A file as its node has sent it.
+struct Sent {
+    sha256: String,
+    /// True if the checksums inside it match.
+    is_checked: bool,
+}
+
+/// Writes a file to an object, unless it has another checksum than the `required` one.
+fn upload(
+    held: &Held<'_>,
+    file: usize,
+    object: &str,
+    required: Option<&str>,
+    run: &Run<'_>,
+    stage: &Stage<'_>,
+) -> Result<Sent> {
+    let runtime = &run.repository.runtime;
+    let mut upload = Upload::named(run.repository.bucket()?, object.to_owned());
+    let result = send(held, file, &mut upload, run, stage).and_then(|sent| {
+        if required.is_none_or(|sha256| sha256 == sent.sha256) {
+            runtime.block_on(upload.finish())?;
+        }
+        Ok(sent)
+    });
+    runtime.block_on(upload.abort());
+    result
+}
+
 fn send(
     held: &Held<'_>,
     file: usize,
     upload: &mut Upload<'_>,
     run: &Run<'_>,
     stage: &Stage<'_>,
-) -> Result<(String, bool)> {
+) -> Result<Sent> {
     let Held { node, listing, ask } = held;
     let ((name, size), runtime) = (&listing.files[file], &run.repository.runtime);
     let (mut checksum, mut check, mut position) = (Checksum::new(), inner_check(name), 0);
@@ -112,8 +177,7 @@ fn send(
         position += bytes;
         stage.advance(bytes)?;
     }
-    runtime.block_on(upload.finish())?;
-    Ok((checksum.text(), check.is_none_or(FileCheck::passes)))
+    Ok(Sent { sha256: checksum.text(), is_checked: check.is_none_or(FileCheck::passes) })
 }
 
 /// Has the node read its values. It then knows of their damage, and repairs it if it can.

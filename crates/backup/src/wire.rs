@@ -11,7 +11,7 @@ use crate::coverage::Census;
 use crate::error::{Result, failed};
 use crate::lineage::Lineage;
 use klamm_base::types::{NodeId, Offset};
-use klamm_config::dynamic::{FIRST_BACKUP_ATTEMPT, LAST_BACKUP};
+use klamm_config::dynamic::{BACKUP_DAMAGE, FIRST_BACKUP_ATTEMPT, LAST_BACKUP};
 use klamm_metadata::Image;
 
 /// Tag of the field in the request and in the response. Apache Kafka numbers its tags from 0.
@@ -45,6 +45,8 @@ pub(crate) enum Request {
     End { checkpoint: u64 },
     /// Reports a complete backup, whose checkpoints have this age. The response is empty.
     Complete { age_ms: u64 },
+    /// Reports that a run has found damage in its repository. The response is empty.
+    Damage,
 }
 
 impl Request {
@@ -65,6 +67,9 @@ pub fn reported_event(field: &[u8], image: &Image) -> Option<(&'static str, i64)
     let request = Request::parse(field)?;
     if let Request::Complete { age_ms } = request {
         return Some((LAST_BACKUP, age_ms.try_into().ok()?));
+    }
+    if request == Request::Damage {
+        return Some((BACKUP_DAMAGE, 0));
     }
     (request == Request::Attempt && !image.has_backups()).then_some((FIRST_BACKUP_ATTEMPT, 0))
 }

@@ -337,6 +337,40 @@ fn an_interrupted_backup_releases_its_checkpoint_and_can_be_run_again() {
 }
 
 #[test]
+fn damage_that_a_dry_run_finds_is_repaired_and_reported_by_the_cluster() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let here = scratch.path();
+    let broker = Klamm::spawn(&["--topic", "orders:1"]);
+    let address = broker.bootstrap();
+    write(&routes(&broker), "orders", 0, 0);
+    run(here, &format!("backup copy -b {address}"));
+
+    let mut files = fs::read_dir(here.join("copy/files")).expect("files").flatten().map(|entry| entry.path());
+    let blob = files.find(|path| path.extension().is_some_and(|end| end == "blob")).expect("a blob file");
+    let mut bytes = fs::read(&blob).expect("its content");
+    bytes[1_000] ^= 1;
+    fs::write(&blob, bytes).expect("a write");
+    assert_eq!(attempt(here, "restore copy --data-dir data --dry-run").code, 1);
+    run(here, "backup copy --list").contains("DAMAGED").contains("OLDEST-CHECK");
+
+    run(here, &format!("backup copy -b {address}")).contains("have been uploaded again");
+    run(here, "backup copy --list").lacks("DAMAGED");
+    let await_problem = |count: u8| {
+        until("the problem's metric", PATIENCE, || {
+            let page = http::get(&format!("{}/metrics", broker.admin_url()))?.body;
+            let line = page.lines().find(|line| line.contains("kind=\"damaged_backup\""))?;
+            line.ends_with(&format!(" {count}")).then_some(())
+        });
+    };
+    await_problem(1);
+    run(
+        here,
+        &format!("configs --alter --broker-defaults --delete-config klamm.backup.damage.ms -b {address}"),
+    );
+    await_problem(0);
+}
+
+#[test]
 fn schema_ids_are_skipped_even_if_the_backup_has_no_schema() {
     let scratch = tempfile::tempdir().expect("a directory");
     let (here, registry) = (scratch.path(), ["--schema-registry=127.0.0.1:0"]);

@@ -24,7 +24,7 @@ use klamm_metadata::Image;
 use klamm_metadata::recover::Recovery;
 
 /// Changes a byte of the value of [`add_blob_file`], as a disk would.
-fn flip(directory: &Path, fill: u8) {
+pub(super) fn flip(directory: &Path, fill: u8) {
     let is_wanted = |(path, bytes): &(std::path::PathBuf, Vec<u8>)| {
         path.extension().is_some_and(|end| end == "blob") && bytes.get(50_000) == Some(&fill)
     };
@@ -151,6 +151,26 @@ fn a_fork_loses_no_side_until_one_takes_over() {
         Vec::from_iter(Lineage::of(restored.original_image()).0.into_iter().map(|one| one.from)),
         ids()
     );
+}
+
+#[test]
+fn a_takeover_in_advance_shuts_the_original_out_and_can_be_repeated() {
+    let running = Running::new();
+    running.backup(FREELY).unwrap();
+    let source = running.repository().ids().unwrap().remove(0);
+    let advice = running.restore(FREELY).unwrap().takeover_advice().unwrap();
+    assert!(advice.contains(&format!("--take-over {source}.")), "{advice}");
+    let live = copy_of(&running);
+    assert_fails(live(Terms { takeover: Some("2"), ..keep(1) }), "is no backup id");
+
+    let job = Terms { takeover: Some(&source), ..keep(1) };
+    assert!(live(job).unwrap().contains("has taken over"));
+    assert!(!running.repository().ids().unwrap().contains(&source));
+
+    let before = contents(&running.path("backup"));
+    assert_fails(running.backup_on(keep(1)), "since it diverged");
+    assert!(contents(&running.path("backup")) == before);
+    assert!(live(job).unwrap().contains("changed nothing"));
 }
 
 #[test]

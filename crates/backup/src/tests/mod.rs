@@ -3,6 +3,7 @@
 mod capture;
 mod checkpoints;
 mod coverage;
+mod damage;
 mod files;
 mod mistakes;
 mod repair;

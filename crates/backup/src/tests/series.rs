@@ -183,12 +183,10 @@ fn files_that_fail_verification_are_copied_again() {
     large.retain(|_, bytes| bytes.len() >= LARGE);
     large.iter().take(2).for_each(|(path, bytes)| fs::write(path, vec![7; bytes.len()]).unwrap());
     assert_fails(running.verify(first.id().as_deref()), "nor do 1 more files");
+    assert_eq!(running.states(), ["DAMAGED"]);
     assert_eq!(downloads(&running), 2);
-    running.restore(FREELY).unwrap();
-    assert_eq!(running.states(), ["DAMAGED", "complete"]);
-    large.iter().for_each(|(path, bytes)| fs::write(path, bytes).unwrap());
-    running.verify(first.id().as_deref()).unwrap();
     assert_eq!(running.states(), ["complete", "complete"]);
+    running.verify(first.id().as_deref()).unwrap();
 }
 
 #[test]

@@ -29,6 +29,9 @@ pub const LAST_BACKUP: &str = "klamm.backup.timestamp.ms";
 /// Internal cluster-wide key with the time at which a backup was first attempted, in milliseconds.
 pub const FIRST_BACKUP_ATTEMPT: &str = "klamm.backup.first.attempt.ms";
 
+/// Internal cluster-wide key with the time at which `klamm backup` last found damage in its location, in milliseconds.
+pub const BACKUP_DAMAGE: &str = "klamm.backup.damage.ms";
+
 /// Internal cluster-wide key with the restores from which the cluster descends.
 pub const LINEAGE: &str = "klamm.backup.lineage";
 
@@ -54,7 +57,7 @@ pub fn is_restored(cluster: &BTreeMap<String, String>, name: &str) -> bool {
 pub fn is_state(name: &str) -> bool {
     name.starts_with(GRANTED)
         || name.starts_with(RESTORED)
-        || [LAST_BACKUP, FIRST_BACKUP_ATTEMPT, LINEAGE, UNCLEAN_ELECTIONS].contains(&name)
+        || [LAST_BACKUP, FIRST_BACKUP_ATTEMPT, BACKUP_DAMAGE, LINEAGE, UNCLEAN_ELECTIONS].contains(&name)
 }
 
 /// Keys of keystores and truststores, which change only for one listener (`SslConfigs.RECONFIGURABLE_CONFIGS`).

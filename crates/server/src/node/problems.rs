@@ -14,7 +14,7 @@ use klamm_base::types::{
     CLUSTER_METADATA_TOPIC_ID, CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC,
     TimestampMs,
 };
-use klamm_config::dynamic::{RELEASE_RETENTION, RETENTION_HOLD, UNCLEAN_ELECTIONS};
+use klamm_config::dynamic::{BACKUP_DAMAGE, RELEASE_RETENTION, RETENTION_HOLD, UNCLEAN_ELECTIONS};
 use klamm_config::listener::host_port;
 use klamm_log::Partition;
 use klamm_metadata::controller::topics::spread_replicas;
@@ -27,6 +27,8 @@ use klamm_security::tls::Validity;
 const LOW_DISK_BYTES: u64 = 2 << 30;
 /// Time beyond `transaction.max.timeout.ms` after which an open transaction hangs, as in Kafka's metric of late ones.
 const LATE_TRANSACTION_MS: i64 = 300_000;
+/// Time for which damage in the backup location is reported. A daily backup renews it while the damage lasts.
+const BACKUP_DAMAGE_MS: u64 = 26 * 3_600_000;
 
 /// Tells whether the user may describe a topic or a group. Problems leave out the others.
 pub type Sees<'a> = &'a dyn Fn(ResourceType, &str) -> bool;
@@ -67,6 +69,7 @@ pub fn of_cluster(broker: &BrokerHandles, sees: Sees<'_>) -> Vec<Finding> {
         problems.extend(unenforcing_controller(broker, &image));
         let running = image.brokers.values().filter(|one| !one.fenced);
         problems.extend(running.filter_map(|one| listener_names::missing(&image, one.id, &one.endpoints)));
+        problems.extend(damaged_backup(&image, broker.clock.now_ms()));
     }
     problems.extend(partitions.failures(&address(image.brokers.values().find(|one| !one.fenced))));
     problems.extend(unclean_election(&image, broker.clock.now_ms(), sees));
@@ -108,6 +111,21 @@ fn unclean_election(image: &Image, now_ms: TimestampMs, sees: Sees<'_>) -> Optio
          --entity-default --delete-config {UNCLEAN_ELECTIONS}`."
     );
     Some(Kind::UncleanElection.found(cause, &fix).titled("Unclean leader election".to_owned()))
+}
+
+fn damaged_backup(image: &Image, now_ms: TimestampMs) -> Option<Finding> {
+    let found_ms: TimestampMs = image.config(&ConfigResource::cluster())?.get(BACKUP_DAMAGE)?.parse().ok()?;
+    if found_ms.abs_diff(now_ms) >= BACKUP_DAMAGE_MS {
+        return None;
+    }
+
+    let cause = format!("`klamm backup` found damage in its location at {}.", format_iso(found_ms));
+    let fix = format!(
+        "Check the location's storage, and find the backups that could not be repaired with `klamm backup LOCATION --list`. \
+         This warning ends 26 hours after the last run that finds damage, or with `klamm configs --alter --entity-type \
+         brokers --entity-default --delete-config {BACKUP_DAMAGE}`."
+    );
+    Some(Kind::DamagedBackup.found(cause, &fix).titled("The backup location has damage".to_owned()))
 }
 
 fn held_topics(broker: &BrokerHandles, sees: Sees<'_>) -> Option<Finding> {
