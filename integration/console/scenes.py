@@ -54,6 +54,7 @@ SECTIONS = {
     "new-topic": "/new-topic",
     "groups": "/groups",
     "clients": "/clients",
+    "requests": "/requests",
     "refused": "/refused",
     "schemas": "/schemas",
     "sql": "/sql",

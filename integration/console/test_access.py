@@ -44,6 +44,8 @@ def test_markup_in_records_and_names_stays_text(visit, single):
             "/topics/markup/groups": 1,
             "/clients": 1,
             "/refused": 1,
+            "/requests": 2,
+            f"/requests?{urlencode({'client': MARKUP})}": 3,
             group: 2,
             f"{group}/reset": 1,
             f"/search?{urlencode({'q': MARKUP})}": 2,

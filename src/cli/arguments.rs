@@ -120,6 +120,9 @@ pub(crate) struct Arguments {
     /// Format of log lines (variable: KLAMM_LOG_FORMAT) [default: text]
     #[arg(long, value_name = "FORMAT", value_enum, global = true)]
     pub log_format: Option<LogFormat>,
+    /// Log a line for each request of a client (variable: KLAMM_LOG_REQUESTS)
+    #[arg(long)]
+    pub log_requests: bool,
     /// Parsed separately, as these may also follow `cluster`.
     #[arg(skip)]
     pub node: NodeOptions,

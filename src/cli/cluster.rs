@@ -151,6 +151,9 @@ fn node_commands(
         if id > 1 {
             add("--join", host_port(HOST, first));
         }
+        if options.log_requests {
+            arguments.push("--log-requests".to_owned());
+        }
         arguments.extend_from_slice(security);
         NodeCommand { id, address, arguments }
     };

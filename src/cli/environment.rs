@@ -178,6 +178,7 @@ impl Arguments {
         if options.config.is_none() {
             options.config = environment.path("KLAMM_CONFIG");
         }
+        options.log_requests = options.log_requests || environment.flag("KLAMM_LOG_REQUESTS")?;
         if options.log_format.is_none()
             && let Some(text) = environment.text("KLAMM_LOG_FORMAT")?
         {

@@ -9,11 +9,12 @@ use super::{Action, Arguments, Environment, NodeOptions, commands, import};
 
 /// Options that may also follow `cluster`. They are not global: clap would drop the values before a subcommand if
 /// there are some after it.
-const OF_NODES: [&str; 12] = [
+const OF_NODES: [&str; 13] = [
     "admin_listen",
     "tls",
     "users",
     "allow",
+    "log_requests",
     "users-file",
     "secrets-dir",
     "schema-registry",
@@ -72,6 +73,7 @@ impl CommandLine {
             let list = |id: &str| after.get_many::<String>(id).into_iter().flatten().cloned();
             options.admin_listen = after.get_one::<String>("admin_listen").cloned().or(options.admin_listen);
             options.tls |= after.get_flag("tls");
+            options.log_requests |= after.get_flag("log_requests");
             options.users.extend(list("users"));
             options.allow.extend(list("allow"));
         }

@@ -137,6 +137,7 @@ impl Options {
             lab: self.lab,
             end_with_stdin: self.end_with_stdin,
             log_format: self.log_format,
+            log_requests: false,
             node: NodeOptions::default(),
         }
     }

@@ -54,8 +54,11 @@ fn run_command(line: CommandLine) -> Result<(), Box<dyn Error>> {
     let CommandLine { options, environment, warnings } = line;
     let options = options.with_environment(&environment)?;
     let Resolved { mut settings, directories, factors, applied_variables } = options.resolve(&environment)?;
-    let levels =
-        logging::install_subscriber(settings.log_format == LogFormat::Json, environment.text("RUST_LOG")?);
+    let levels = logging::install_subscriber(
+        settings.log_format == LogFormat::Json,
+        environment.text("RUST_LOG")?,
+        options.log_requests,
+    );
     exit_on_panic();
     let container = Handover::read();
     for warning in container.warnings.iter().chain(&warnings) {

@@ -1,4 +1,4 @@
-//! A node's recent activity: its clients, the requests that it refused, events of its groups, throughput and lag.
+//! A node's recent activity: its clients, their requests and refusals, events of its groups, throughput and lag.
 //!
 //! Each node keeps its own history in memory. A client asks a node for a [`Report`] by sending a [`Query`] as JSON in
 //! the tagged field [`TAG`] of DescribeCluster, and gets it in the same field of the response. So the node that has the
@@ -12,6 +12,7 @@ pub mod history;
 pub mod problems;
 pub mod refusals;
 mod report;
+pub mod requests;
 pub mod text;
 pub mod traffic;
 

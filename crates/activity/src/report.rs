@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::requests::{RequestFilter, RequestReport};
 use klamm_base::types::{NodeId, Offset, TimestampMs};
 
 /// Tag of the field in DescribeCluster.
@@ -26,6 +27,8 @@ pub struct Query {
     pub clients: bool,
     pub refusals: bool,
     pub history: bool,
+    /// Asks for recent requests, and makes the node record further ones. Needs DESCRIBE on the cluster.
+    pub requests: Option<RequestFilter>,
     /// Tries the node's tiered storage. Needs ALTER on the cluster.
     pub probe: bool,
     /// Groups whose events and lag history are wanted.
@@ -75,13 +78,15 @@ pub struct Report {
     pub backup_ms: Option<TimestampMs>,
     /// Whether the user has DESCRIBE on the cluster; `None` from an older node.
     pub sees_cluster: Option<bool>,
-    /// True if the user has ALTER on the cluster. Other users get only their own clients and refusals.
+    /// True if the user has ALTER on the cluster. Other users get only their own clients, requests and refusals.
     pub sees_all_users: bool,
     pub clients: Vec<Client>,
     /// Clients that did not fit into the report: the least active ones.
     pub clients_omitted: usize,
     /// The latest first.
     pub refusals: Vec<Refusal>,
+    /// `None` without DESCRIBE on the cluster, and from an older node.
+    pub requests: Option<RequestReport>,
     /// The oldest first. Needs DESCRIBE on the cluster.
     pub history: Vec<Sample>,
     /// The wanted groups that this node has a history of. Needs DESCRIBE on each.
@@ -91,7 +96,11 @@ pub struct Report {
 impl Report {
     /// Drops the older or less active half of each list that can grow. Returns false if nothing was left to drop.
     pub fn halve(&mut self) -> bool {
-        let has_lists = !self.clients.is_empty() || !self.refusals.is_empty() || !self.groups.is_empty();
+        let mut has_lists = !self.clients.is_empty() || !self.refusals.is_empty() || !self.groups.is_empty();
+        if let Some(RequestReport { requests, .. }) = &mut self.requests {
+            has_lists |= !requests.is_empty();
+            requests.truncate(requests.len() / 2);
+        }
         self.clients_omitted += self.clients.len().div_ceil(2);
         self.clients.truncate(self.clients.len() / 2);
         self.refusals.truncate(self.refusals.len() / 2);

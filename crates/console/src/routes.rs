@@ -14,7 +14,9 @@ use serde_json::json;
 
 use crate::error::{Error, Result};
 use crate::form::{Form, STRING_BYTES_MAX, name_in};
-use crate::pages::{clients, cluster, group, groups, lab, overview, schemas, search, sql, topic, topics};
+use crate::pages::{
+    clients, cluster, group, groups, lab, overview, requests, schemas, search, sql, topic, topics,
+};
 use crate::session::Session;
 use crate::ui::layout::{self, Done, Frame, Section};
 use crate::visit::{Visit, json_response};
@@ -43,7 +45,7 @@ pub fn asset(parts: &Parts) -> Option<Response> {
 /// True if the path is that of a page or an action.
 pub fn has_path(path: &str) -> bool {
     let first = path.split('/').nth(1).unwrap_or_default();
-    matches!(path, "/" | "/lab" | "/new-topic" | "/clients" | "/refused" | "/search" | "/sql")
+    matches!(path, "/" | "/lab" | "/new-topic" | "/clients" | "/requests" | "/refused" | "/search" | "/sql")
         || matches!(first, "topics" | "groups" | "schemas" | "cluster")
 }
 
@@ -218,6 +220,7 @@ fn page<'a>(visit: &'a Arc<Visit>, names: &'a [&'a str]) -> Pending<'a> {
         ["groups", id] => group::page(visit, id).boxed(),
         ["groups", id, "reset"] => group::reset::preview(visit, id).boxed(),
         ["clients"] => clients::connected(visit).boxed(),
+        ["requests"] => requests::page(visit).boxed(),
         ["refused"] => clients::refused(visit).boxed(),
         ["schemas"] => schemas::list(visit).boxed(),
         ["schemas", subject] => schemas::subject(visit, subject).boxed(),

@@ -57,6 +57,7 @@ mod published_port;
 mod quotas;
 mod registry_clients;
 mod release_upgrade;
+mod request_log;
 mod schema_registry;
 mod secured;
 mod slow_clients;

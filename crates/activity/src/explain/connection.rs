@@ -5,6 +5,8 @@ use crate::text::{self, sentence};
 
 /// Name of the entry about a client that was served, and that Kafka 4 would refuse.
 pub const OUTDATED: &str = "REMOVED_IN_KAFKA_4";
+/// Name of the error of a valid request that got no response.
+pub const UNANSWERED: &str = "CONNECTION_CLOSED";
 
 /// Listener of a connection.
 #[derive(Clone, Copy, Debug)]
@@ -110,6 +112,11 @@ fn tls_fix(reason: &str) -> &'static str {
     } else {
         "Check that the client trusts the broker's CA, connects by a name in its certificate, and offers TLS 1.2 or 1.3."
     }
+}
+
+/// Explains a valid request whose connection was closed instead of a response.
+pub fn unanswered(reason: &str) -> Explanation {
+    Explanation { error: UNANSWERED, cause: sentence(reason), fix: String::new(), is_fix_private: false }
 }
 
 /// Explains a request in a version that Kafka 4 removed.

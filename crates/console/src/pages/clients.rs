@@ -7,6 +7,7 @@ use maud::{Markup, html};
 use serde::Serialize;
 
 use crate::error::Result;
+use crate::form::url;
 use crate::query::nodes::{self, Refused};
 use crate::query::topics::Summary;
 use crate::ui::format::{UNKNOWN, ago, byte_rate, clipped, compact, duration, number, some};
@@ -69,13 +70,16 @@ fn merge(reports: &[Report]) -> Vec<Connected> {
     merged.into_values().collect()
 }
 
-fn scope(sees_all_users: bool) -> Markup {
+pub(super) fn scope(sees_all_users: bool) -> Markup {
     html! { @if !sees_all_users { p.muted { "Only your own user is shown. Seeing all users needs ALTER on the cluster." } } }
 }
 
-fn identity(client_id: &str, host: &str, principal: &str) -> Markup {
+/// A client, with a link to its requests.
+pub(super) fn identity(client_id: &str, host: &str, principal: &str) -> Markup {
     html! {
-        @if client_id.is_empty() { span.muted { "No client id" } } @else { (clipped(client_id, 80)) }
+        @if client_id.is_empty() { span.muted { "No client id" } } @else {
+            a href=(url("/requests", &[("client", client_id)])) { (clipped(client_id, 80)) }
+        }
         small { (host) @if !matches!(principal, "" | "User:ANONYMOUS") { " · " (clipped(principal, 80)) } }
     }
 }
@@ -173,19 +177,7 @@ pub(crate) async fn refused(visit: &Visit) -> Result<Response> {
     visit.form.only(&["q", "page"])?;
     let reports = nodes::reports(visit, &Query { refusals: true, ..Query::default() }).await;
     let mut refusals = nodes::refusals(&reports);
-    refusals.retain(|Refused { refusal, .. }| {
-        ui::passes_filter(
-            visit,
-            &[
-                &refusal.client_id,
-                &refusal.host,
-                &refusal.principal,
-                &refusal.error,
-                &refusal.api,
-                &refusal.cause,
-            ],
-        )
-    });
+    refusals.retain(|refused| refused.passes_filter(visit));
     let paging = Paging::cut(visit, &mut refusals)?;
     look_up_topics(visit, &mut refusals);
     let data =

@@ -7,6 +7,7 @@ pub(crate) mod group;
 pub(crate) mod groups;
 pub(crate) mod lab;
 pub(crate) mod overview;
+pub(crate) mod requests;
 pub(crate) mod schemas;
 pub(crate) mod search;
 pub(crate) mod sql;

@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use serde::Serialize;
 
 use crate::error::Result;
+use crate::ui;
 use crate::visit::Visit;
 use klamm_activity::{Query, Refusal, Report};
 use klamm_base::types::NodeId;
@@ -69,6 +70,14 @@ pub(crate) struct Refused {
 }
 
 impl Refused {
+    /// True if it contains the page's parameter `q`.
+    pub(crate) fn passes_filter(&self, visit: &Visit) -> bool {
+        let Refusal { client_id, host, principal, error, api, cause, topic, group, .. } = &self.refusal;
+        let topic = topic.as_deref().unwrap_or_default();
+        let group = group.as_deref().unwrap_or_default();
+        ui::passes_filter(visit, &[client_id, host, principal, error, api, cause, topic, group])
+    }
+
     /// The topic that does not exist, if that is the error.
     pub(crate) fn unknown_topic(&self) -> Option<&str> {
         self.refusal.topic.as_deref().filter(|_| self.refusal.error == "UNKNOWN_TOPIC_OR_PARTITION")

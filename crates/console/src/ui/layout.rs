@@ -16,6 +16,7 @@ pub(crate) enum Section {
     Topics,
     Groups,
     Clients,
+    Requests,
     Refused,
     Schemas,
     Sql,
@@ -26,7 +27,7 @@ pub(crate) enum Section {
 }
 
 /// Section, path, label and the SVG path of its icon.
-const SECTIONS: [(Section, &str, &str, &str); 9] = [
+const SECTIONS: [(Section, &str, &str, &str); 10] = [
     (Section::Overview, "/", "Overview", "M2 11h4l2.5-7 3.5 12 2.5-7H18"),
     (Section::Topics, "/topics", "Topics", "M3 5h14M3 10h14M3 15h9"),
     (
@@ -36,6 +37,7 @@ const SECTIONS: [(Section, &str, &str, &str); 9] = [
         "M7.5 9a2.5 2.5 0 1 0 0-5 2.5 2.5 0 0 0 0 5M2.5 16a5 4.5 0 0 1 10 0M13 4.2a2.5 2.5 0 0 1 0 4.6M15 12a5 4.5 0 0 1 2.5 4",
     ),
     (Section::Clients, "/clients", "Clients", "M3 4h14v9H3zM7 16.5h6M10 13v3.5"),
+    (Section::Requests, "/requests", "Requests", "M3 7h14l-3.5-3.5M17 13H3l3.5 3.5"),
     (Section::Refused, "/refused", "Refused", "M10 17a7 7 0 1 0 0-14 7 7 0 0 0 0 14M5 5l10 10"),
     (
         Section::Schemas,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 
+use super::activity::trace::Trace;
 use super::connection::Connection;
 use super::metered::Metered;
 use super::permissions::Checks;
@@ -30,6 +31,8 @@ pub(crate) struct Context {
     pub(crate) checks: Option<Arc<Checks>>,
     /// Ends the wait of a fetch when a test adds a fault rule.
     pub(crate) interrupt: Option<CancellationToken>,
+    /// Record for the request log; `None` while that is off.
+    pub(crate) trace: Option<Arc<Trace>>,
 }
 
 impl Context {
@@ -42,6 +45,7 @@ impl Context {
             metered: None,
             checks: self.checks.clone(),
             interrupt: None,
+            trace: None,
             ..*self
         }
     }

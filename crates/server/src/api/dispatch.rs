@@ -1,9 +1,12 @@
-//! Path of a request from its frame to its handler: the API lookup, the translation of a removed version, the limit of
-//! `--kafka-version`, the lab's fault rules, the check of the body, and forwarding to the controller.
+//! Path of a request from its frame to its handler: the API lookup, the translation of a removed version, the request
+//! log, the limit of `--kafka-version`, the lab's fault rules, the check of the body, and forwarding to the controller.
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::activity::outdated;
+use super::activity::trace::Trace;
 use super::context::{Context, Disconnect};
 use super::handlers::{alter_configs, api_versions, incremental_alter_configs};
 use super::request::Request;
@@ -11,6 +14,7 @@ use super::response::Running;
 use super::{call_handler, entry, faults, forward};
 use crate::node::BrokerHandles;
 use klamm_activity::text;
+use klamm_base::error::ErrorCode;
 use klamm_config::listener::ListenerKind;
 use klamm_protocol::guard;
 use klamm_protocol::header::{HeaderError, RequestHeader};
@@ -87,13 +91,22 @@ pub(crate) fn is_delayed(request: &Request, broker: &BrokerHandles) -> bool {
     request.api.listeners == ListenerKind::Broker && !broker.caught_up.initialized()
 }
 
-/// Starts a request, under the lab's fault rules if there are any.
+/// Starts a request, and records it if the request log is on.
 ///
 /// # Errors
 /// The body is invalid, or the release of `--kafka-version` lacks the request.
-pub(crate) fn start(request: Request, context: Context) -> Result<Running, Disconnect> {
+pub(crate) fn start(request: Request, mut context: Context) -> Result<Running, Disconnect> {
+    let Some(trace) = Trace::begin(&context, &request) else { return start_with_rules(request, context) };
+    trace.read(&request);
+    context.trace = Some(Arc::clone(&trace));
+    trace.watch(start_with_rules(request, context))
+}
+
+/// Starts a request, under the lab's fault rules if there are any.
+fn start_with_rules(request: Request, context: Context) -> Result<Running, Disconnect> {
     if let Some(release) = context.release_without(&request) {
         if request.api.key == api_versions::KEY {
+            context.trace_error(ErrorCode::UnsupportedVersion);
             return api_versions::refuse(&request.header, Some(release));
         }
         let advice = format!(
@@ -115,6 +128,7 @@ pub(crate) fn start(request: Request, context: Context) -> Result<Running, Disco
 fn serve(request: Request, context: Context) -> Result<Running, Disconnect> {
     let (key, version) = (request.header.api_key, request.header.api_version);
     if !request.api.serves(version) {
+        context.trace_error(ErrorCode::UnsupportedVersion);
         return api_versions::refuse(&request.header, None);
     }
     guard::check(key, version, &request.body).map_err(|error| Disconnect::Malformed(error.to_string()))?;

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
+use super::activity::trace::Trace;
 use super::connection::Connection;
 use super::context::Disconnect;
 use super::dispatch;
@@ -19,6 +20,7 @@ use super::request::{AUTHENTICATE, HANDSHAKE, Request, decode};
 use super::response::Encoded;
 use crate::node::BrokerHandles;
 use crate::node::security::authenticator::{Attempt, LoginFailure, Progress};
+use klamm_activity::explain::connection::Stage;
 use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::ErrorCode;
 use klamm_protocol::header::RequestHeader;
@@ -122,6 +124,30 @@ impl LoginState {
 
     /// Takes a request of the client.
     pub(crate) async fn request(
+        &mut self,
+        broker: &Arc<BrokerHandles>,
+        connection: &Arc<Connection>,
+        request: Request,
+    ) -> LoginReply {
+        // The first ApiVersions goes through `dispatch`, which logs it.
+        let is_dispatched = request.header.api_key == api_versions::KEY && matches!(self, Self::Begun);
+        let trace =
+            if is_dispatched { None } else { Trace::begin(&request.context(broker, connection), &request) };
+        let reply = self.reply(broker, connection, request).await;
+
+        if let Some(trace) = trace {
+            let mut closing = None;
+            if let Some(Err(failure)) = &reply.end
+                && let Some(stage) = failure.stage(Stage::Frame)
+            {
+                closing = Some(connection.explain_failure(stage, &failure.reason()));
+            }
+            trace.finish(reply.response.as_ref(), closing.as_ref());
+        }
+        reply
+    }
+
+    async fn reply(
         &mut self,
         broker: &Arc<BrokerHandles>,
         connection: &Arc<Connection>,

@@ -36,6 +36,7 @@ mod schemas;
 mod share;
 mod share_groups;
 mod share_state;
+mod targets;
 mod text;
 mod throttle;
 mod tls_configs;

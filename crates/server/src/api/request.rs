@@ -55,6 +55,7 @@ impl Request {
             forwarded: false,
             checks: None,
             interrupt: None,
+            trace: None,
         }
     }
 

@@ -121,19 +121,6 @@ impl Encoded {
         self.muted_ms
     }
 
-    /// Copy of the response without its length, unless it is large.
-    pub(super) fn frame_if_small(&self) -> Option<Bytes> {
-        const BYTES_MAX: usize = 1 << 20;
-        if self.bytes() > BYTES_MAX {
-            return None;
-        }
-        let mut frame = BytesMut::from(&self.head[..]);
-        for chunk in &self.rest {
-            frame.put(chunk.clone().load().ok()?);
-        }
-        (frame.len() > 4).then(|| frame.freeze().slice(4..))
-    }
-
     /// Number of bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.head.len() + self.rest.iter().map(Chunk::len).sum::<usize>()

@@ -1,7 +1,7 @@
 //! Log levels by logger, and their changes at run time (KIP-412, Kafka's `LoggingController`).
 //!
 //! A logger is a module of klamm (`klamm.net` for `klamm::net`, as Kafka's tools accept no colons), a target that
-//! `RUST_LOG` names, or `root`, the parent of all others. A logger without a level of its own inherits that of the
+//! `RUST_LOG` names, `kafka.request.logger`, or `root`, the parent of all others. A logger without a level of its own inherits that of the
 //! longest name that its own name begins with. Levels set at run time are lost when the process ends.
 
 mod fields;
@@ -26,6 +26,9 @@ const DEFAULT_FILTER: &str = "warn,klamm=info";
 
 /// Parent of all other loggers.
 const ROOT: &str = "root";
+
+/// Logger of the request log, with Kafka's name. `DEBUG` logs the requests of clients, and `TRACE` also those of nodes.
+pub(crate) const REQUEST_LOGGER: &str = "kafka.request.logger";
 
 /// Modules of klamm, each of which is a logger.
 const MODULES: [&str; 33] = [
@@ -169,7 +172,7 @@ impl Configured {
     fn targets(&self) -> BTreeMap<String, String> {
         let modules = MODULES.iter().map(|module| format!("klamm::{module}"));
         let mut names: BTreeSet<String> = modules.chain(self.levels.keys().cloned()).collect();
-        names.extend([ROOT.to_owned(), "klamm".to_owned()]);
+        names.extend([ROOT.to_owned(), "klamm".to_owned(), REQUEST_LOGGER.to_owned()]);
         let moved = MOVED.map(|(old, new)| (old.to_owned(), new.to_owned()));
         let named = names.into_iter().map(|name| (name.clone(), name)).chain(moved);
         named.map(|(name, target)| (name.replace("::", "."), target)).collect()
@@ -208,6 +211,14 @@ impl LogLevels {
         let valid = rust_log.filter(|text| !text.trim().is_empty() && EnvFilter::try_new(text).is_ok());
         let configured = Configured::parse(valid.unwrap_or(DEFAULT_FILTER));
         Self { configured: Arc::new(Mutex::new(configured)), apply: None }
+    }
+
+    /// Turns the request log on, unless its level is even more detailed.
+    fn log_requests(&self) {
+        let mut configured = self.configured.lock();
+        if configured.level(REQUEST_LOGGER) != Level::Trace {
+            configured.levels.insert(REQUEST_LOGGER.to_owned(), Level::Debug);
+        }
     }
 
     /// Filter with these levels.
@@ -375,6 +386,20 @@ mod tests {
             assert_eq!(default, "warn,klamm=info", "{text}");
         }
         assert_eq!(LogLevels::from_environment(Some("klamm=info")).loggers()["root"], "OFF");
+    }
+
+    #[test]
+    fn the_request_logger_is_off_until_it_is_asked_for() {
+        for (rust_log, before, with_flag) in [
+            ("", "WARN", "DEBUG"),
+            ("info,klamm=trace", "INFO", "DEBUG"),
+            ("kafka.request.logger=trace", "TRACE", "TRACE"),
+        ] {
+            let levels = LogLevels::from_environment(Some(rust_log));
+            assert_eq!(levels.loggers()[REQUEST_LOGGER], before, "{rust_log}");
+            levels.log_requests();
+            assert_eq!(levels.loggers()[REQUEST_LOGGER], with_flag, "{rust_log}");
+        }
     }
 
     #[test]

@@ -6,8 +6,12 @@ use super::{EscapedFields, LogLevels};
 use klamm_base::process::output;
 
 /// Starts logging to standard error. The returned levels can be changed later.
-pub fn install_subscriber(is_json: bool, rust_log: Option<&str>) -> LogLevels {
+pub fn install_subscriber(is_json: bool, rust_log: Option<&str>, logs_requests: bool) -> LogLevels {
     let levels = LogLevels::from_environment(rust_log);
+    if logs_requests {
+        levels.log_requests();
+    }
+
     // Otherwise the subscriber would panic when a line cannot be written.
     let lines = tracing_subscriber::fmt()
         .with_ansi(io::stderr().is_terminal())

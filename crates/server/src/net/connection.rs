@@ -102,7 +102,7 @@ fn finish(connection: &Connection, broker: &BrokerHandles, ended: Result<End, Fa
             reason
         }
         Err(Failure::TooLarge(bytes, bytes_max)) => {
-            connection.note_explained(broker, &too_large(bytes, bytes_max));
+            connection.note_closed(broker, &too_large(bytes, bytes_max));
             FrameError::Length(bytes, bytes_max).to_string()
         }
         Err(Failure::Unanswered(reason)) => reason.to_string(),

@@ -21,6 +21,7 @@ use crate::node::disk_watch::Withdrawal;
 use crate::node::failure_log::FailureKind;
 use klamm_activity::explain::connection::{too_fast, too_many};
 use klamm_activity::refusals::Refused;
+use klamm_activity::requests::LoggedRequest;
 use klamm_base::clock::MonotonicClock as _;
 use klamm_base::metrics::OpenConnection;
 use klamm_config::listener::ListenerKind;
@@ -110,8 +111,12 @@ async fn accept(
     let limits = || ConnectionLimits::of(&broker.metadata.broker_config(), &listener.name, peer.ip());
     let addresses = broker.quotas.addresses();
     let refuse = |explanation| {
-        let refused = Refused { host: &peer.ip().to_canonical().to_string(), ..Refused::default() };
-        broker.note_refusal(&refused, &explanation);
+        let host = peer.ip().to_canonical().to_string();
+        broker.note_refusal(&Refused { host: &host, ..Refused::default() }, &explanation);
+
+        let at_ms = broker.clock.now_ms();
+        let request = LoggedRequest { at_ms, host, port: peer.port(), ..LoggedRequest::default() };
+        broker.log_failed_connection(request, &explanation);
     };
     let admitted = match options.quota.admit(&listener.name, peer.ip(), &addresses, limits).await {
         Admission::Admitted(admitted) => admitted,

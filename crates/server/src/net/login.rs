@@ -78,13 +78,9 @@ async fn refuse_tls(
 
 /// Keeps a failure for the console. `stage` is that of a violation of the protocol.
 fn note(connection: &Connection, broker: &BrokerHandles, failure: &LoginFailure, stage: Stage) {
-    let stage = match failure {
-        LoginFailure::Refused(..) => Stage::Credentials,
-        LoginFailure::Protocol(_) => stage,
-        LoginFailure::Unavailable(_) => Stage::Unavailable,
-        LoginFailure::Abandoned(_) => return,
-    };
-    connection.note_failure(broker, stage, &failure.reason());
+    if let Some(stage) = failure.stage(stage) {
+        connection.note_failure(broker, stage, &failure.reason());
+    }
 }
 
 /// Performs a TLS handshake. Returns the stream and the name in the client's certificate; `None` after a failure.

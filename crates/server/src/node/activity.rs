@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use super::BrokerHandles;
 use super::lag::GroupLags;
 use super::readiness::Progress;
+use super::request_log::RequestLog;
 use klamm_activity::Client;
 use klamm_activity::addresses::Addresses;
 use klamm_activity::explain::Explanation;
@@ -27,6 +28,7 @@ pub(crate) trait OpenClient: Send + Sync {
 pub struct Activity {
     pub(crate) started_ms: TimestampMs,
     pub refusals: Mutex<Refusals>,
+    pub(crate) requests: RequestLog,
     pub addresses: Mutex<Addresses>,
     /// Hosts and ids of the clients that were logged for a request version which Kafka 4 removed.
     pub(crate) outdated: Mutex<BTreeSet<(IpAddr, String)>>,
@@ -57,6 +59,7 @@ impl Activity {
         Self {
             started_ms,
             refusals: Mutex::default(),
+            requests: RequestLog::new(),
             addresses: Mutex::default(),
             outdated: Mutex::default(),
             history: Mutex::default(),

@@ -18,6 +18,7 @@ pub mod problems;
 pub(crate) mod quotas;
 pub mod readiness;
 pub mod replication_default;
+pub(crate) mod request_log;
 pub(crate) mod resolve;
 pub mod schemas;
 pub mod security;

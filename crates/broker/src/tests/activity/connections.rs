@@ -12,7 +12,7 @@ use klamm_protocol::messages::AlterClientQuotasRequest;
 use klamm_security::tls::DevelopmentCertificates;
 
 /// Request with a header of version 1.
-fn frame(key: i16, version: i16, client_id: &str, body: &[u8]) -> Vec<u8> {
+pub(super) fn frame(key: i16, version: i16, client_id: &str, body: &[u8]) -> Vec<u8> {
     let length = i16::try_from(client_id.len()).unwrap();
     let header = [key, version, 0, 1, length].map(i16::to_be_bytes).concat();
     let request = [&header, client_id.as_bytes(), body].concat();
@@ -20,7 +20,7 @@ fn frame(key: i16, version: i16, client_id: &str, body: &[u8]) -> Vec<u8> {
 }
 
 /// Sends bytes, and waits until the broker has closed the connection.
-async fn send(address: SocketAddr, bytes: &[u8]) {
+pub(super) async fn send(address: SocketAddr, bytes: &[u8]) {
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(bytes).await.unwrap();
     stream.shutdown().await.unwrap();

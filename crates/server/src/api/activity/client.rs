@@ -14,11 +14,15 @@ use klamm_activity::addresses::Visitor;
 use klamm_activity::explain::Explanation;
 use klamm_activity::explain::connection::{self, Stage};
 use klamm_activity::refusals::Refused;
+use klamm_activity::requests::LoggedRequest;
 use klamm_activity::traffic::Traffic;
 use klamm_activity::{CONSOLE_CLIENT_ID, Client, Throttle, text};
 use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_security::acl::{CLUSTER, Operation, ResourceType};
 use klamm_security::authorizer::Requester;
+
+/// Client ids of the parts of a node that are Kafka clients.
+const OWN_IDS: [&str; 4] = [CONSOLE_CLIENT_ID, OWN_CLIENT_ID, klamm_registry_server::CLIENT_ID, "join"];
 
 /// The details of a connection that the console shows.
 #[derive(Debug, Default)]
@@ -32,6 +36,8 @@ pub(in crate::api) struct Observed {
     pub(super) has_arrived: AtomicBool,
     /// Set by the first request in a version that Kafka 4 removed.
     pub(super) is_outdated: AtomicBool,
+    /// Set once the request log has the reason for closing the connection.
+    is_failure_logged: AtomicBool,
 }
 
 impl Connection {
@@ -65,11 +71,6 @@ impl Connection {
         if self.is_internal() || self.is_in_process() {
             return true;
         }
-        let is_klamm = self.software.get().is_some_and(|(name, _)| name == "klamm");
-        let own_ids = [CONSOLE_CLIENT_ID, OWN_CLIENT_ID, klamm_registry_server::CLIENT_ID, "join"];
-        // Replica fetchers send no software name.
-        let has_own_id = (is_klamm || self.software.get().is_none()) && is_of_node(client_id)
-            || is_klamm && (own_ids.contains(&client_id) || client_id.parse::<i32>().is_ok());
         let is_node = || {
             let requester = Requester { principal: self.principal(), host: self.host() };
             broker.access.as_ref().is_none_or(|access| {
@@ -83,20 +84,75 @@ impl Connection {
             })
         };
         // Only a node or a super user can impersonate.
-        self.is_impersonating() && own_ids.contains(&client_id) || has_own_id && is_node()
+        self.is_impersonating() && OWN_IDS.contains(&client_id) || self.claims_cluster(client_id) && is_node()
+    }
+
+    /// True if the client id and the software are those of a node, or of its console, registry or lab.
+    pub(super) fn claims_cluster(&self, client_id: &str) -> bool {
+        let is_klamm = self.software.get().is_some_and(|(name, _)| name == "klamm");
+        // Replica fetchers send no software name.
+        (is_klamm || self.software.get().is_none()) && is_of_node(client_id)
+            || is_klamm && (OWN_IDS.contains(&client_id) || client_id.parse::<i32>().is_ok())
+    }
+
+    /// True if the listener requires a SASL login, and that is not complete.
+    pub(super) fn awaits_login(&self) -> bool {
+        !self.is_authenticated() && !self.listener.security.mechanisms.is_empty()
+    }
+
+    /// A record of the request log with the time, and with what the connection knows of its client.
+    pub(super) fn logged_request(&self, broker: &BrokerHandles) -> LoggedRequest {
+        LoggedRequest {
+            at_ms: broker.clock.now_ms(),
+            principal: if self.awaits_login() {
+                String::new()
+            } else {
+                text::name(self.principal().as_str())
+            },
+            host: self.host().to_string(),
+            port: self.peer.port(),
+            ..LoggedRequest::default()
+        }
+    }
+
+    pub(super) fn set_failure_logged(&self) {
+        self.observed.is_failure_logged.store(true, Ordering::Relaxed);
     }
 
     /// Notes that the connection is closed for this reason.
     pub(crate) fn note_failure(&self, broker: &BrokerHandles, stage: Stage, reason: &str) {
+        self.note_closed(broker, &self.explain_failure(stage, reason));
+    }
+
+    pub(in crate::api) fn explain_failure(&self, stage: Stage, reason: &str) -> Explanation {
         let security = &self.listener.security;
         let mechanisms: Vec<_> = security.mechanisms.iter().map(|mechanism| mechanism.name()).collect();
         let (name, protocol) = (&self.listener.name, security.protocol.name());
         let listener = connection::Listener { name, protocol, mechanisms: &mechanisms.join(", ") };
-        self.note_explained(broker, &connection::closed(listener, stage, reason));
+        connection::closed(listener, stage, reason)
+    }
+
+    /// Notes why the connection is closed, for the console and the request log.
+    pub(crate) fn note_closed(&self, broker: &BrokerHandles, explanation: &Explanation) {
+        if !self.is_in_process() && !self.observed.is_failure_logged.load(Ordering::Relaxed) {
+            self.log_failure(broker, explanation);
+        }
+        self.note_explained(broker, explanation);
+    }
+
+    fn log_failure(&self, broker: &BrokerHandles, explanation: &Explanation) {
+        let mut request = self.logged_request(broker);
+        if let Some((client_id, _)) = self.observed.first.get() {
+            request.client_id.clone_from(client_id);
+        }
+        if !self.is_authenticated() {
+            request.principal.clear();
+        }
+        broker.log_failed_connection(request, explanation);
     }
 
     /// Keeps an explanation about the whole connection for the console.
-    pub(crate) fn note_explained(&self, broker: &BrokerHandles, explanation: &Explanation) {
+    pub(super) fn note_explained(&self, broker: &BrokerHandles, explanation: &Explanation) {
         if self.is_in_process() {
             return;
         }

@@ -4,6 +4,7 @@
 //! - [`responses`]: where each API has its error codes; [`refusals`] notes them, and ACL denials;
 //! - [`outdated`]: clients that Kafka 4 would refuse;
 //! - [`addresses`]: clients that do not arrive at the advertised address;
+//! - [`trace`]: the record of a request for the request log;
 //! - [`report`]: the response to a query, filtered for its user.
 
 pub(super) mod addresses;
@@ -12,3 +13,4 @@ pub(super) mod outdated;
 pub(super) mod refusals;
 pub(super) mod report;
 pub(super) mod responses;
+pub(super) mod trace;

@@ -1,10 +1,10 @@
 //! Notes the errors of responses and ACL denials, with their causes and fixes.
 
 use bytes::Bytes;
-use uuid::Uuid;
 
-use super::responses::Refusable;
+use super::responses::{ErrorSink, Refusable};
 use crate::api::context::Context;
+use crate::api::targets::Place;
 use klamm_activity::explain::Explanation;
 use klamm_activity::explain::request::{Failed, explain, is_denial, is_routine};
 use klamm_activity::refusals::Refused;
@@ -30,15 +30,7 @@ pub(in crate::api) struct Subject {
     pub(in crate::api) timeout_ms: i32,
 }
 
-/// Part of a response that an error belongs to.
-#[derive(Clone, Copy, Debug, Default)]
-pub(in crate::api) struct Place<'a> {
-    pub(in crate::api) topic: Option<&'a str>,
-    pub(in crate::api) topic_id: Uuid,
-    pub(in crate::api) group: Option<&'a str>,
-}
-
-/// Collector for the errors of one response. Without an error it takes no lock and allocates nothing.
+/// Collector for the errors of one response. Without an error or the request log, it takes no lock and allocates nothing.
 pub(in crate::api) struct Errors<'a> {
     context: &'a Context,
     subject: &'a Subject,
@@ -53,12 +45,6 @@ impl<'a> Errors<'a> {
         Self { context, subject, notes_denials: false, noted: Vec::new() }
     }
 
-    pub(in crate::api) fn add(&mut self, place: Place<'_>, code: i16, message: Option<&str>) {
-        if let Some(code) = ErrorCode::try_from_code(code) {
-            self.add_error(place, code, message);
-        }
-    }
-
     #[cold]
     fn add_error(&mut self, place: Place<'_>, code: ErrorCode, message: Option<&str>) {
         let (context, broker) = (self.context, &self.context.broker);
@@ -69,8 +55,7 @@ impl<'a> Errors<'a> {
             return;
         }
         let image = broker.metadata.image();
-        let by_id = || image.topics.by_id(place.topic_id).map(|topic| &*topic.name);
-        let topic = place.topic.filter(|name| !name.is_empty()).or_else(by_id);
+        let topic = place.topic_name(&image);
         // Tools look for the registry's topic, which the first schema creates with the settings that it needs.
         if (context.api, code, topic)
             == ("Metadata", ErrorCode::UnknownTopicOrPartition, Some(klamm_registry::TOPIC))
@@ -99,8 +84,19 @@ impl<'a> Errors<'a> {
             session_timeouts_ms: (config.group_min_session_timeout_ms, config.group_max_session_timeout_ms),
             transaction_timeout_ms_max: config.transaction_max_timeout_ms,
         });
-        let is_topic_private = place.topic.is_none_or(str::is_empty);
+        let is_topic_private = !place.has_topic_name();
         context.note(Refused { topic, group, is_topic_private, ..Refused::default() }, &explanation);
+    }
+}
+
+impl ErrorSink for Errors<'_> {
+    fn add(&mut self, place: Place<'_>, code: i16, message: Option<&str>) {
+        if let Some(trace) = &self.context.trace {
+            trace.add_result(place, code);
+        }
+        if let Some(code) = ErrorCode::try_from_code(code) {
+            self.add_error(place, code, message);
+        }
     }
 }
 
@@ -143,6 +139,9 @@ impl Context {
         let (host, principal) = (&self.connection.host().to_string(), self.connection.principal().as_str());
         let refused = Refused { client_id: self.client_id(), host, principal, api: self.api, ..about };
         self.broker.note_refusal(&refused, explanation);
+        if let Some(trace) = &self.trace {
+            trace.explain(explanation, refused.topic.filter(|_| refused.is_topic_private));
+        }
     }
 
     /// Notes a denial. `is_named` is true if the client is known to have sent the name of the resource.

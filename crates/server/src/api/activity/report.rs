@@ -113,6 +113,9 @@ fn of_node(context: &Context, query: &Query) -> Report {
         }
         report.backup_ms = broker.metadata.image().last_backup_ms();
         report.uncopied_ms = broker.remote.get().and_then(|remote| remote.uncopied_ms().into_values().max());
+        if let Some(filter) = &query.requests {
+            report.requests = Some(activity.requests.follow(&broker.clock, filter, &viewer));
+        }
         if query.history {
             report.history = activity.history.lock().samples();
         }

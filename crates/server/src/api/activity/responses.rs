@@ -3,9 +3,15 @@
 use kafka_protocol::messages::{GroupId, TopicName, TransactionalId};
 use kafka_protocol::protocol::StrBytes;
 
-use super::refusals::{Errors, Place, Subject};
+use super::refusals::Subject;
+use crate::api::targets::Place;
 use klamm_metadata::ResourceType;
 use klamm_protocol::messages::*;
+
+/// Receiver of the parts of a response, each with its error code, which may be 0.
+pub(in crate::api) trait ErrorSink {
+    fn add(&mut self, place: Place<'_>, code: i16, message: Option<&str>);
+}
 
 /// Request whose errors the console shows.
 pub(in crate::api) trait Refusable: Request {
@@ -13,7 +19,7 @@ pub(in crate::api) trait Refusable: Request {
         Subject::default()
     }
 
-    fn errors(_response: &Self::Response, _errors: &mut Errors<'_>) {}
+    fn errors(_response: &Self::Response, _errors: &mut impl ErrorSink) {}
 }
 
 /// String field of either codec.
@@ -42,7 +48,7 @@ texts!(String, StrBytes, TopicName, GroupId, TransactionalId);
 /// Visits a response or a part of it.
 ///
 /// - `code`, `message`: it has `error_code`, or `error_message` too;
-/// - `topic(field)`, `topic_id`, `group(field)`, `resource`: what the errors from here on are about;
+/// - `topic(field)`, `topic_id`, `partition`, `index(field)`, `group(field)`, `resource`: what the errors from here on are about;
 /// - `field { … }`: the same for each item of a list.
 macro_rules! walk {
     ($of:ident $at:ident $errors:ident;) => {};
@@ -56,6 +62,13 @@ macro_rules! walk {
     };
     ($of:ident $at:ident $errors:ident; topic_id $($rest:tt)*) => {
         let $at = Place { topic_id: $of.topic_id, ..$at };
+        walk!($of $at $errors; $($rest)*);
+    };
+    ($of:ident $at:ident $errors:ident; partition $($rest:tt)*) => {
+        walk!($of $at $errors; index(partition_index) $($rest)*);
+    };
+    ($of:ident $at:ident $errors:ident; index($field:ident) $($rest:tt)*) => {
+        let $at = Place { partition: Some($of.$field), ..$at };
         walk!($of $at $errors; $($rest)*);
     };
     ($of:ident $at:ident $errors:ident; resource $($rest:tt)*) => {
@@ -86,7 +99,7 @@ macro_rules! refusable {
                 subject
             })?
 
-            fn errors(response: &Self::Response, errors: &mut Errors<'_>) {
+            fn errors(response: &Self::Response, errors: &mut impl ErrorSink) {
                 let place = Place::default();
                 walk!(response place errors; $($walk)*);
             }
@@ -97,10 +110,15 @@ macro_rules! refusable {
 }
 
 refusable! {
-    ListOffsetsRequest { topics { topic(name) partitions { code } } }
+    FetchRequest { code responses { topic(topic) topic_id partitions { partition code } } }
+    ListOffsetsRequest { topics { topic(name) partitions { partition code } } }
     MetadataRequest { topics { topic(name) code } }
-    OffsetCommitRequest [group: group_id] { topics { topic(name) topic_id partitions { code } } }
-    OffsetFetchRequest [group: group_id] { code groups { group(group_id) code } }
+    OffsetCommitRequest [group: group_id] { topics { topic(name) topic_id partitions { partition code } } }
+    OffsetFetchRequest [group: group_id] {
+        code
+        topics { topic(name) partitions { partition code } }
+        groups { group(group_id) code topics { topic(name) topic_id partitions { partition code } } }
+    }
     FindCoordinatorRequest { message coordinators { message } }
     JoinGroupRequest [group: group_id, timeout_ms: session_timeout_ms] { code }
     HeartbeatRequest [group: group_id] { code }
@@ -113,13 +131,13 @@ refusable! {
     ApiVersionsRequest { code }
     CreateTopicsRequest { topics { topic(name) message } }
     DeleteTopicsRequest { responses { topic(name) message } }
-    DeleteRecordsRequest { topics { topic(name) partitions { code } } }
+    DeleteRecordsRequest { topics { topic(name) partitions { partition code } } }
     InitProducerIdRequest [transactional_id: transactional_id, timeout_ms: transaction_timeout_ms] { code }
-    OffsetForLeaderEpochRequest { topics { topic(topic) partitions { code } } }
+    OffsetForLeaderEpochRequest { topics { topic(topic) partitions { index(partition) code } } }
     AddOffsetsToTxnRequest [group: group_id, transactional_id: transactional_id] { code }
     EndTxnRequest [transactional_id: transactional_id] { code }
     TxnOffsetCommitRequest [group: group_id, transactional_id: transactional_id] {
-        topics { topic(name) topic_id partitions { code } }
+        topics { topic(name) topic_id partitions { partition code } }
     }
     DescribeAclsRequest { message }
     CreateAclsRequest { results { message } }
@@ -127,7 +145,7 @@ refusable! {
     DescribeConfigsRequest { results { resource message } }
     AlterConfigsRequest { responses { resource message } }
     IncrementalAlterConfigsRequest { responses { resource message } }
-    AlterReplicaLogDirsRequest { results { topic(topic_name) partitions { code } } }
+    AlterReplicaLogDirsRequest { results { topic(topic_name) partitions { partition code } } }
     DescribeLogDirsRequest { code }
     CreatePartitionsRequest { results { topic(name) message } }
     CreateDelegationTokenRequest { code }
@@ -135,10 +153,10 @@ refusable! {
     ExpireDelegationTokenRequest { code }
     DescribeDelegationTokenRequest { code }
     DeleteGroupsRequest { results { group(group_id) message } }
-    ElectLeadersRequest { code replica_election_results { topic(topic) partition_result { message } } }
-    AlterPartitionReassignmentsRequest { message responses { topic(name) partitions { message } } }
+    ElectLeadersRequest { code replica_election_results { topic(topic) partition_result { index(partition_id) message } } }
+    AlterPartitionReassignmentsRequest { message responses { topic(name) partitions { partition message } } }
     ListPartitionReassignmentsRequest { message }
-    OffsetDeleteRequest [group: group_id] { code topics { topic(name) partitions { code } } }
+    OffsetDeleteRequest [group: group_id] { code topics { topic(name) partitions { partition code } } }
     DescribeClientQuotasRequest { message }
     AlterClientQuotasRequest { entries { message } }
     DescribeUserScramCredentialsRequest { message }
@@ -146,7 +164,7 @@ refusable! {
     DescribeQuorumRequest { message }
     UpdateFeaturesRequest { message results { message } }
     DescribeClusterRequest { message }
-    DescribeProducersRequest { topics { topic(name) partitions { message } } }
+    DescribeProducersRequest { topics { topic(name) partitions { partition message } } }
     UnregisterBrokerRequest { message }
     DescribeTransactionsRequest { transaction_states { code } }
     ListTransactionsRequest { code }
@@ -158,23 +176,24 @@ refusable! {
     DescribeTopicPartitionsRequest { topics { topic(name) code } }
     ShareGroupHeartbeatRequest [group: group_id] { message }
     ShareGroupDescribeRequest { groups { group(group_id) message } }
-    ShareAcknowledgeRequest [group: group_id] { message responses { topic_id partitions { message } } }
+    ShareAcknowledgeRequest [group: group_id] { message responses { topic_id partitions { partition message } } }
     AddRaftVoterRequest { message }
     RemoveRaftVoterRequest { message }
     StreamsGroupHeartbeatRequest [group: group_id] { message }
     StreamsGroupDescribeRequest { groups { group(group_id) message } }
     DescribeShareGroupOffsetsRequest { groups { group(group_id) message } }
-    AlterShareGroupOffsetsRequest [group: group_id] { message responses { topic(topic_name) partitions { message } } }
+    AlterShareGroupOffsetsRequest [group: group_id] { message responses { topic(topic_name) partitions { partition message } } }
     DeleteShareGroupOffsetsRequest [group: group_id] { message responses { topic(topic_name) message } }
     StreamsGroupTopologyDescriptionUpdateRequest [group: group_id] { message }
     UnregisterControllerRequest { message }
 }
 
 impl Refusable for ProduceRequest {
-    fn errors(response: &ProduceResponse, errors: &mut Errors<'_>) {
+    fn errors(response: &ProduceResponse, errors: &mut impl ErrorSink) {
         for topic in &response.responses {
-            let place = Place { topic: topic.name.text(), topic_id: topic.topic_id, group: None };
+            let place = Place { topic: topic.name.text(), topic_id: topic.topic_id, ..Place::default() };
             for partition in &topic.partition_responses {
+                let place = Place { partition: Some(partition.index), ..place };
                 // The message of the batch only wraps those of its records.
                 let of_record =
                     partition.record_errors.first().and_then(|first| first.batch_index_error_message.text());
@@ -185,11 +204,12 @@ impl Refusable for ProduceRequest {
 }
 
 impl Refusable for ShareFetchRequest {
-    fn errors(response: &ShareFetchResponse, errors: &mut Errors<'_>) {
+    fn errors(response: &ShareFetchResponse, errors: &mut impl ErrorSink) {
         errors.add(Place::default(), response.error_code, response.error_message.text());
         for topic in &response.responses {
             let place = Place { topic_id: topic.topic_id, ..Place::default() };
             for partition in &topic.partitions {
+                let place = Place { partition: Some(partition.partition_index), ..place };
                 errors.add(place, partition.error_code, partition.error_message.text());
                 errors.add(
                     place,
@@ -210,13 +230,13 @@ impl Refusable for AddPartitionsToTxnRequest {
         }
     }
 
-    fn errors(response: &AddPartitionsToTxnResponse, errors: &mut Errors<'_>) {
+    fn errors(response: &AddPartitionsToTxnResponse, errors: &mut impl ErrorSink) {
         for topic in &response.results_by_topic_v3_and_below {
             let place = Place { topic: topic.name.text(), ..Place::default() };
-            topic
-                .results_by_partition
-                .iter()
-                .for_each(|one| errors.add(place, one.partition_error_code, None));
+            for partition in &topic.results_by_partition {
+                let place = Place { partition: Some(partition.partition_index), ..place };
+                errors.add(place, partition.partition_error_code, None);
+            }
         }
     }
 }

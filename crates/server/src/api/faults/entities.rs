@@ -1,9 +1,9 @@
-//! Topics, groups and transactions in requests, and errors for each: a rule about one topic leaves the rest of a request real.
+//! Errors for single topics, groups and transactions: a rule about one topic leaves the rest of a request real.
 
-use bytes::Bytes;
 use uuid::Uuid;
 
 use super::{decoded, encode};
+use crate::api::activity::responses::Refusable;
 use crate::api::context::{Context, Disconnect};
 use crate::api::request::{Request, Serve, decode};
 use crate::api::response::Encoded;
@@ -22,7 +22,6 @@ use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
 use kafka_protocol::protocol::StrBytes;
 use klamm_metadata::Image;
-use klamm_protocol::header::RequestHeader;
 use klamm_protocol::messages::offset_commit::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
 use klamm_protocol::messages::txn_offset_commit::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
@@ -56,7 +55,7 @@ impl Fails<'_> {
 }
 
 /// Request whose parts can fail by themselves.
-pub(super) trait Faulty: klamm_protocol::messages::Request {
+pub(super) trait Faulty: Refusable {
     /// True if the request changes nothing, so that it can be carried out before parts of its answer are replaced.
     const READS: bool;
 
@@ -64,9 +63,6 @@ pub(super) trait Faulty: klamm_protocol::messages::Request {
     fn only_reads(&self) -> bool {
         Self::READS
     }
-
-    /// Topics, groups and transactions of the request.
-    fn targets(&self, names: &Names<'_>) -> Vec<Target>;
 
     /// Makes a request that waits for something answer at once, as brokers do with errors.
     fn hurry(&mut self) {}
@@ -79,18 +75,35 @@ pub(super) trait Faulty: klamm_protocol::messages::Request {
 
     /// Puts errors into a response.
     fn fail(&self, response: &mut Self::Response, fails: &Fails<'_>);
-
-    /// Error codes in a response.
-    fn codes(response: &Self::Response) -> Vec<i16>;
 }
 
-/// Carries out a request with the errors of a rule.
+/// Answers a request with the errors of a rule.
 async fn refuse_typed<R: Faulty>(
     request: Request,
     context: Context,
     fails: &Fails<'_>,
     serve: Serve,
 ) -> Result<Option<Encoded>, Disconnect> {
+    let header = request.header.clone();
+    let trace = context.trace.clone();
+    let Some(response) = serve_with_errors::<R>(request, context, fails, serve).await? else {
+        return Ok(None);
+    };
+
+    if let Some(mut trace) = trace.as_deref() {
+        trace.discard_response();
+        R::errors(&response, &mut trace);
+    }
+    Encoded::response(&header, &response).map(Some)
+}
+
+/// Carries out the parts of a request that the rule does not fail.
+async fn serve_with_errors<R: Faulty>(
+    request: Request,
+    context: Context,
+    fails: &Fails<'_>,
+    serve: Serve,
+) -> Result<Option<R::Response>, Disconnect> {
     let api = request.api;
     let (header, body) = request.into_parts();
     let mut typed: R = decode(&header, body.clone())?;
@@ -106,30 +119,22 @@ async fn refuse_typed<R: Faulty>(
         };
         let mut response = decoded::<R>(&header, response)?;
         typed.fail(&mut response, fails);
-        return Encoded::response(&header, &response).map(Some);
+        return Ok(Some(response));
     }
     let (failed, has_rest) = typed.take(fails);
     if !has_rest {
-        return Encoded::response(&header, &failed).map(Some);
+        return Ok(Some(failed));
     }
     let rest = Request::of(api, header.clone(), encode(&typed, header.api_version)?)?;
     let Some(response) = serve(rest, context)?.await? else { return Ok(None) };
     let mut response = decoded::<R>(&header, response)?;
     R::join(&mut response, failed);
-    Encoded::response(&header, &response).map(Some)
+    Ok(Some(response))
 }
 
 /// Declares the requests by API key.
 macro_rules! faulty {
     ($($key:literal $request:ty),* $(,)?) => {
-        /// Targets of a request; `None` for one of another API.
-        pub(super) fn targets(header: &RequestHeader, body: Bytes, names: &Names<'_>) -> Option<Vec<Target>> {
-            match header.api_key {
-                $($key => decode::<$request>(header, body).map(|request| request.targets(names)).ok(),)*
-                _ => None,
-            }
-        }
-
         /// Answers a request with the error of a rule.
         pub(super) async fn refuse(
             request: Request,
@@ -141,18 +146,6 @@ macro_rules! faulty {
                 $($key => Box::pin(refuse_typed::<$request>(request, context, fails, serve)).await,)*
                 // Rules with an error name one of these APIs.
                 _ => serve(request, context)?.await,
-            }
-        }
-
-        /// Error codes in the body of a response.
-        pub(super) fn codes(header: &RequestHeader, mut body: Bytes) -> Vec<i16> {
-            match header.api_key {
-                $($key => {
-                    type Response = <$request as klamm_protocol::messages::Request>::Response;
-                    let response = Response::decode(&mut body, header.api_version);
-                    response.map(|response| <$request>::codes(&response)).unwrap_or_default()
-                })*
-                _ => Vec::new(),
             }
         }
     };
@@ -181,22 +174,6 @@ macro_rules! by_partition {
                 let $hurried = self;
                 $hurry;
             })?
-
-            fn targets(&self, names: &Names<'_>) -> Vec<Target> {
-                let $of = self;
-                let about: Target = $about;
-                let mut found = Vec::new();
-                for topic in &self.$topics {
-                    let id = by_partition!(@id topic $($id)?);
-                    let name = names.of(topic.$name.as_str(), id);
-                    found.extend(topic.$partitions.iter().map(|partition| Target {
-                        topic: name.clone(),
-                        partition: Some(partition.$index),
-                        ..about.clone()
-                    }));
-                }
-                found
-            }
 
             fn take(&mut self, fails: &Fails<'_>) -> (Self::Response, bool) {
                 let $of = &*self;
@@ -259,11 +236,6 @@ macro_rules! by_partition {
                     }
                 }
             }
-
-            fn codes(response: &Self::Response) -> Vec<i16> {
-                let partitions = response.$results.iter().flat_map(|topic| &topic.$result_partitions);
-                partitions.map(|partition| partition.$error).collect()
-            }
         }
     };
     (@id $topic:ident $id:ident) => { $topic.$id };
@@ -313,10 +285,6 @@ macro_rules! by_topic {
         impl Faulty for $request {
             const READS: bool = false;
 
-            fn targets(&self, _: &Names<'_>) -> Vec<Target> {
-                self.$topics.iter().map(|topic| named(topic.name.as_str())).collect()
-            }
-
             fn take(&mut self, fails: &Fails<'_>) -> (Self::Response, bool) {
                 let mut failed = <Self as klamm_protocol::messages::Request>::Response::default();
                 self.$topics.retain(|topic| {
@@ -343,10 +311,6 @@ macro_rules! by_topic {
                     }
                 }
             }
-
-            fn codes(response: &Self::Response) -> Vec<i16> {
-                response.$results.iter().map(|topic| topic.error_code).collect()
-            }
         }
     };
 }
@@ -360,14 +324,9 @@ by_topic!(CreatePartitionsRequest, topics => results CreatePartitionsTopicResult
 
 /// Requests with one answer, which has an error at its top.
 macro_rules! whole {
-    ($($request:ident |$of:ident| $about:expr;)*) => {$(
+    ($($request:ident)*) => {$(
         impl Faulty for $request {
             const READS: bool = false;
-
-            fn targets(&self, _: &Names<'_>) -> Vec<Target> {
-                let $of = self;
-                vec![$about]
-            }
 
             fn take(&mut self, fails: &Fails<'_>) -> (Self::Response, bool) {
                 let mut failed = <Self as klamm_protocol::messages::Request>::Response::default();
@@ -380,38 +339,22 @@ macro_rules! whole {
             fn fail(&self, response: &mut Self::Response, fails: &Fails<'_>) {
                 response.error_code = fails.code;
             }
-
-            fn codes(response: &Self::Response) -> Vec<i16> {
-                vec![response.error_code]
-            }
         }
     )*};
 }
 
-pub(super) fn group(id: &str) -> Target {
+fn group(id: &str) -> Target {
     Target { group: Some(id.to_owned()), ..Target::default() }
 }
 
-pub(super) fn transaction(id: &str) -> Target {
+fn transaction(id: &str) -> Target {
     Target { transaction: Some(id.to_owned()), ..Target::default() }
 }
 
 whole! {
-    ApiVersionsRequest |_of| Target::default();
-    ListGroupsRequest |_of| Target::default();
-    JoinGroupRequest |of| group(of.group_id.as_str());
-    HeartbeatRequest |of| group(of.group_id.as_str());
-    LeaveGroupRequest |of| group(of.group_id.as_str());
-    SyncGroupRequest |of| group(of.group_id.as_str());
-    ConsumerGroupHeartbeatRequest |of| group(of.group_id.as_str());
-    ShareGroupHeartbeatRequest |of| group(of.group_id.as_str());
-    StreamsGroupHeartbeatRequest |of| group(of.group_id.as_str());
-    InitProducerIdRequest |of| Target {
-        transaction: of.transactional_id.as_ref().map(|id| id.as_str().to_owned()),
-        ..Target::default()
-    };
-    EndTxnRequest |of| transaction(of.transactional_id.as_str());
-    AddOffsetsToTxnRequest |of| Target { transaction: Some(of.transactional_id.as_str().to_owned()), ..group(of.group_id.as_str()) };
+    ApiVersionsRequest ListGroupsRequest JoinGroupRequest HeartbeatRequest LeaveGroupRequest SyncGroupRequest
+    ConsumerGroupHeartbeatRequest ShareGroupHeartbeatRequest StreamsGroupHeartbeatRequest InitProducerIdRequest
+    EndTxnRequest AddOffsetsToTxnRequest
 }
 
 impl Faulty for MetadataRequest {
@@ -420,19 +363,6 @@ impl Faulty for MetadataRequest {
     /// A topic that is named may be created.
     fn only_reads(&self) -> bool {
         self.topics.as_ref().is_none_or(Vec::is_empty)
-    }
-
-    fn targets(&self, names: &Names<'_>) -> Vec<Target> {
-        match &self.topics {
-            Some(topics) => topics
-                .iter()
-                .map(|topic| Target {
-                    topic: names.of(topic.name.as_ref().map_or("", |name| name.as_str()), topic.topic_id),
-                    ..Target::default()
-                })
-                .collect(),
-            None => names.0.topics.iter().map(|topic| named(&topic.name)).collect(),
-        }
     }
 
     fn take(&mut self, fails: &Fails<'_>) -> (Self::Response, bool) {
@@ -467,18 +397,10 @@ impl Faulty for MetadataRequest {
             }
         }
     }
-
-    fn codes(response: &Self::Response) -> Vec<i16> {
-        response.topics.iter().map(|topic| topic.error_code).collect()
-    }
 }
 
 impl Faulty for DescribeGroupsRequest {
     const READS: bool = true;
-
-    fn targets(&self, _: &Names<'_>) -> Vec<Target> {
-        self.groups.iter().map(|id| group(id.as_str())).collect()
-    }
 
     fn take(&mut self, _: &Fails<'_>) -> (Self::Response, bool) {
         (DescribeGroupsResponse::default(), true)
@@ -493,24 +415,10 @@ impl Faulty for DescribeGroupsRequest {
             }
         }
     }
-
-    fn codes(response: &Self::Response) -> Vec<i16> {
-        response.groups.iter().map(|group| group.error_code).collect()
-    }
 }
 
 impl Faulty for OffsetFetchRequest {
     const READS: bool = true;
-
-    fn targets(&self, _: &Names<'_>) -> Vec<Target> {
-        // Up to version 7 there is one group.
-        let single = Some(&self.group_id).filter(|id| !id.is_empty());
-        single
-            .into_iter()
-            .chain(self.groups.iter().map(|group| &group.group_id))
-            .map(|id| group(id))
-            .collect()
-    }
 
     fn take(&mut self, _: &Fails<'_>) -> (Self::Response, bool) {
         (OffsetFetchResponse::default(), true)
@@ -529,23 +437,10 @@ impl Faulty for OffsetFetchRequest {
             }
         }
     }
-
-    fn codes(response: &Self::Response) -> Vec<i16> {
-        std::iter::once(response.error_code)
-            .chain(response.groups.iter().map(|group| group.error_code))
-            .collect()
-    }
 }
 
 impl Faulty for FindCoordinatorRequest {
     const READS: bool = true;
-
-    fn targets(&self, _: &Names<'_>) -> Vec<Target> {
-        // Up to version 3 there is one key.
-        let single = Some(&self.key).filter(|key| !key.is_empty());
-        let keys = single.into_iter().chain(&self.coordinator_keys);
-        keys.map(|key| self.target(key)).collect()
-    }
 
     fn take(&mut self, _: &Fails<'_>) -> (Self::Response, bool) {
         (FindCoordinatorResponse::default(), true)
@@ -563,12 +458,6 @@ impl Faulty for FindCoordinatorRequest {
             }
         }
     }
-
-    fn codes(response: &Self::Response) -> Vec<i16> {
-        std::iter::once(response.error_code)
-            .chain(response.coordinators.iter().map(|found| found.error_code))
-            .collect()
-    }
 }
 
 /// Target that a coordinator is asked for.
@@ -584,14 +473,6 @@ impl KeyType for FindCoordinatorRequest {
 
 impl Faulty for DeleteTopicsRequest {
     const READS: bool = false;
-
-    fn targets(&self, names: &Names<'_>) -> Vec<Target> {
-        let by_id = self.topics.iter().map(|topic| {
-            let name = topic.name.as_ref().map_or("", |name| name.as_str());
-            Target { topic: names.of(name, topic.topic_id), ..Target::default() }
-        });
-        by_id.chain(self.topic_names.iter().map(|name| named(name.as_str()))).collect()
-    }
 
     fn take(&mut self, fails: &Fails<'_>) -> (Self::Response, bool) {
         let mut failed = DeleteTopicsResponse::default();
@@ -622,30 +503,11 @@ impl Faulty for DeleteTopicsRequest {
             }
         }
     }
-
-    fn codes(response: &Self::Response) -> Vec<i16> {
-        response.responses.iter().map(|topic| topic.error_code).collect()
-    }
 }
 
 /// Clients use the versions up to 3. In newer ones brokers ask, and no rule is about them.
 impl Faulty for AddPartitionsToTxnRequest {
     const READS: bool = false;
-
-    fn targets(&self, _: &Names<'_>) -> Vec<Target> {
-        let about = transaction(self.v3_and_below_transactional_id.as_str());
-        let partitions = self.v3_and_below_topics.iter().flat_map(|topic| {
-            let target = |partition: &i32| (topic.name.as_str().to_owned(), *partition);
-            topic.partitions.iter().map(target)
-        });
-        partitions
-            .map(|(topic, partition)| Target {
-                topic: Some(topic),
-                partition: Some(partition),
-                ..about.clone()
-            })
-            .collect()
-    }
 
     /// One partition that fails makes the others fail too, as in Apache Kafka.
     fn take(&mut self, fails: &Fails<'_>) -> (Self::Response, bool) {
@@ -684,10 +546,5 @@ impl Faulty for AddPartitionsToTxnRequest {
                 }
             }
         }
-    }
-
-    fn codes(response: &Self::Response) -> Vec<i16> {
-        let topics = response.results_by_topic_v3_and_below.iter();
-        topics.flat_map(|topic| &topic.results_by_partition).map(|part| part.partition_error_code).collect()
     }
 }

@@ -2,39 +2,33 @@
 //! journal. Without rules from a test, this code is not reached.
 
 mod entities;
-mod subjects;
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use tokio::sync::oneshot;
 
-use super::api_entry::ApiEntry;
 use super::context::{Context, Disconnect};
 use super::request::{Request, Serve, decode};
 use super::response::{Encoded, Running};
-use crate::faults::journal::Entry;
+use super::targets;
 use crate::faults::rule::{Action, Call, Target};
 use crate::faults::rules::Decision;
 use crate::faults::{Faults, OWN_CLIENT_ID, is_of_node};
-use crate::node::resolve;
-use entities::{Fails, Faulty, Names, codes, refuse};
+use crate::node::{BrokerHandles, resolve};
+use entities::{Fails, Faulty, Names, refuse};
 use futures_util::FutureExt as _;
-use klamm_base::error::{ErrorCode, name};
+use klamm_base::error::ErrorCode;
 use klamm_protocol::batch::batch_length;
 use klamm_protocol::guard;
 use klamm_protocol::header::{RequestHeader, decode_response_header};
 use klamm_protocol::messages::{Body as _, FetchResponse, ProduceRequest};
-use klamm_share_partition::sessions::ShareSessions;
 
 const PRODUCE: i16 = 0;
 const FETCH: i16 = 1;
 const API_VERSIONS: i16 = 18;
-/// Number of targets that a line of the journal names.
-const TARGETS_SHOWN: usize = 5;
 
 /// True for requests of klamm's nodes and tools.
 fn is_of_klamm(context: &Context) -> bool {
@@ -42,7 +36,7 @@ fn is_of_klamm(context: &Context) -> bool {
 }
 
 /// True for requests that rules are about: those of clients, and not of brokers, their schema registry or the lab itself.
-fn is_of_client(context: &Context) -> bool {
+pub(super) fn is_of_client(context: &Context) -> bool {
     let client = context.client_id();
     let is_peer = || is_of_node(client) || (client.parse::<i32>().is_ok() && is_of_klamm(context));
     let is_own = [OWN_CLIENT_ID, klamm_registry_server::CLIENT_ID, klamm_activity::CONSOLE_CLIENT_ID]
@@ -86,20 +80,24 @@ async fn run(
     } else {
         faults.enter_as(request.api.name).await.map_err(|_| Disconnect::Injected)?
     };
-    let began = Instant::now();
-    let (api, header, version) = (request.api, request.header.clone(), request.sent_version);
+    let api = request.api;
+    let header = request.header.clone();
+    let trace = context.trace.clone();
     let broker = Arc::clone(&context.broker);
     let image = broker.metadata.image();
     let names = Names(&image);
     let request = if header.api_key == FETCH && faults.names_topics_of(api.name) {
         match without_session(request)? {
             Ok(request) => request,
-            Err(response) => return Ok(Some(response)),
+            Err(response) => {
+                context.trace_error(ErrorCode::FetchSessionIdNotFound);
+                return Ok(Some(response));
+            }
         }
     } else {
         request
     };
-    let targets = targets(&header, request.body(), &names, broker.shares.sessions());
+    let targets = targets(&request, &broker, &names);
     let user = context.connection.principal().name().to_owned();
     let call = Call {
         api: api.name,
@@ -132,32 +130,24 @@ async fn run(
     if !passes && !faults.enter().await {
         return Err(Disconnect::Injected);
     }
-    let errors = match &outcome {
-        Ok(Some(response)) => {
-            response.frame_if_small().map(|frame| errors(api, &header, frame)).unwrap_or_default()
-        }
-        Ok(None) => Vec::new(),
-        Err(reason) => vec![reason.to_string()],
-    };
-    faults.journal(|journal| {
-        journal.add(Entry {
-            at_ms: broker.clock.now_ms(),
-            took_us: u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX),
-            client: header.client_id.clone().unwrap_or_default(),
-            api: api.name,
-            version,
-            about: about(&targets),
-            errors: did.map(|rule| format!("rule: {rule}")).into_iter().chain(errors).collect(),
-        });
-    });
+    if let Some(trace) = trace {
+        trace.journal(did);
+    }
     outcome
 }
 
 /// Topics, groups and transactions of a request. One that cannot be decoded has none.
-fn targets(header: &RequestHeader, body: Bytes, names: &Names<'_>, sessions: &ShareSessions) -> Vec<Target> {
-    entities::targets(header, body.clone(), names)
-        .or_else(|| subjects::targets(header, body, names, sessions).ok())
-        .unwrap_or_default()
+fn targets(request: &Request, broker: &BrokerHandles, names: &Names<'_>) -> Vec<Target> {
+    let mut found = Vec::new();
+    targets::read(request, broker, &mut |place| {
+        found.push(Target {
+            topic: place.topic_name(names.0).map(str::to_owned),
+            partition: place.partition,
+            group: place.group.map(str::to_owned),
+            transaction: place.transaction.map(str::to_owned),
+        });
+    });
+    found
 }
 
 /// Pauses a request as its rule says. An event has a task of its own, so that it also runs to its end if the connection
@@ -196,7 +186,13 @@ async fn act(
             let produce: ProduceRequest = decode(&request.header, request.body())?;
             is_answered = produce.acks != 0;
             if !decision.rule.after {
-                note_rejected(&produce, &context, decision, names);
+                note_rejected(
+                    &produce,
+                    &targets(&request, &context.broker, names),
+                    &context,
+                    decision,
+                    names,
+                );
             }
         }
         let response = refuse(request, context, &Fails { code: code.code(), decision, names }, serve).await?;
@@ -239,9 +235,15 @@ async fn act(
 }
 
 /// Tells the partitions about the batches that a rule rejects, as they never see them.
-fn note_rejected(produce: &ProduceRequest, context: &Context, decision: &Decision, names: &Names<'_>) {
+fn note_rejected(
+    produce: &ProduceRequest,
+    targets: &[Target],
+    context: &Context,
+    decision: &Decision,
+    names: &Names<'_>,
+) {
     let batches = produce.topic_data.iter().flat_map(|topic| &topic.partition_data);
-    for (target, batch) in produce.targets(names).iter().zip(batches) {
+    for (target, batch) in targets.iter().zip(batches) {
         if decision.rule.hits(target)
             && let (Some(topic), Some(records)) = (&target.topic, &batch.records)
             && let Ok(partition) = resolve::named_partition(&context.broker, names.0, topic, batch.index)
@@ -326,36 +328,6 @@ fn damaged(
     let mut response = Encoded::response(header, &fetched)?;
     response.mute(muted_ms);
     Ok((response, decision))
-}
-
-/// Names of the errors in a response.
-fn errors(api: &ApiEntry, header: &RequestHeader, mut frame: Bytes) -> Vec<String> {
-    if decode_response_header(&mut frame, api.key, header.api_version).is_err() {
-        return Vec::new();
-    }
-    let mut codes = codes(header, frame);
-    codes.sort_unstable();
-    codes.dedup();
-    codes.into_iter().filter_map(ErrorCode::try_from_code).map(|code| name(code).to_owned()).collect()
-}
-
-fn about(targets: &[Target]) -> String {
-    let mut words: Vec<String> = Vec::new();
-    for target in targets.iter().take(TARGETS_SHOWN) {
-        let partition = target.partition.map(|partition| format!("-{partition}")).unwrap_or_default();
-        let topic = target.topic.as_ref().map(|topic| format!("{topic}{partition}"));
-        let group = target.group.as_ref().map(|group| format!("group {group}"));
-        let transaction = target.transaction.as_ref().map(|transaction| format!("txn {transaction}"));
-        for word in [group, transaction, topic].into_iter().flatten() {
-            if !words.contains(&word) {
-                words.push(word);
-            }
-        }
-    }
-    if targets.len() > TARGETS_SHOWN {
-        words.push(format!("and {} more", targets.len() - TARGETS_SHOWN));
-    }
-    words.join(", ")
 }
 
 #[cfg(test)]

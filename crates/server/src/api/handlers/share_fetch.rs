@@ -11,9 +11,11 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 
 use crate::api::activity::refusals::{self, Subject};
+use crate::api::activity::trace::Trace;
 use crate::api::context::{Context, Disconnect};
 use crate::api::response::Encoded;
 use crate::api::share::{self, Acknowledged};
+use crate::api::targets::Place;
 use crate::api::throttle;
 use crate::node::resolve::{self, TopicRef};
 use klamm_base::clock::MonotonicClock as _;
@@ -49,12 +51,24 @@ pub(in crate::api) async fn handle(
     let bytes = partitions.map(|partition| partition.records.len()).sum();
     context.broker.activity.count_consumed(bytes);
     refusals::note::<ShareFetchRequest>(context, &subject, &response);
+    if let Some(trace) = &context.trace {
+        trace_records(trace, subject.group.as_deref().unwrap_or_default(), &response);
+    }
 
     let encoded = match leases.first() {
         Some(lease) => Encoded::response_around(header, &response, &lease.batch)?,
         None => Encoded::response(header, &response)?,
     };
     Ok(encoded.holding(context.broker.fetch_bounds.hold(Fetcher::Consumer, bytes, leases)))
+}
+
+fn trace_records(trace: &Trace, group: &str, response: &ShareFetchResponse) {
+    for topic in &response.responses {
+        let place = Place { topic_id: topic.topic_id, ..Place::group(group) };
+        for partition in topic.partitions.iter().filter(|partition| !partition.records.is_empty()) {
+            trace.add_records(Place { partition: Some(partition.partition_index), ..place });
+        }
+    }
 }
 
 /// Adds the lease of a large batch in the response to `leases`.

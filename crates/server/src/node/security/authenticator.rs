@@ -15,6 +15,7 @@ use super::login_pool::{Claim, QUEUED_MAX};
 use super::users::{Thread, Users};
 use crate::node::BrokerHandles;
 use crate::node::failure_log::{FailureKind, shortened};
+use klamm_activity::explain::connection::Stage;
 use klamm_base::clock::MonotonicClock as _;
 use klamm_base::metrics::LoginEvent;
 use klamm_base::process::end::contain;
@@ -43,6 +44,16 @@ pub enum LoginFailure {
 }
 
 impl LoginFailure {
+    /// Stage at which the login failed, given that of a violation of the protocol; `None` if the client has only left.
+    pub(crate) fn stage(&self, of_protocol: Stage) -> Option<Stage> {
+        match self {
+            Self::Refused(..) => Some(Stage::Credentials),
+            Self::Protocol(_) => Some(of_protocol),
+            Self::Unavailable(_) => Some(Stage::Unavailable),
+            Self::Abandoned(_) => None,
+        }
+    }
+
     /// Reason for operators. It has no secret.
     pub(crate) fn reason(&self) -> String {
         match self {

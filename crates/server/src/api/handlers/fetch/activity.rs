@@ -1,8 +1,11 @@
-//! The console's view of a consumer's fetch: its bytes and its errors.
+//! The console's view of a consumer's fetch: its bytes, the partitions with records, and its errors.
 
 use super::Reads;
-use crate::api::activity::refusals::{Errors, Place, Subject};
+use crate::api::activity::refusals::{Errors, Subject};
+use crate::api::activity::responses::ErrorSink as _;
+use crate::api::activity::trace::Trace;
 use crate::api::context::Context;
+use crate::api::targets::Place;
 use crate::node::fetch_session::{FetchContext, Target, TopicKey};
 use klamm_base::error::ErrorCode;
 use klamm_log::Offsets;
@@ -17,12 +20,28 @@ pub(super) fn note(context: &Context, fetch: &FetchContext, reads: &Reads) {
     let subject = Subject::default();
     let mut errors = Errors::new(context, &subject);
     for (target, answer) in fetch.targets.iter().zip(&reads.answers) {
-        let place = match &target.key.topic {
-            TopicKey::Name(name) => Place { topic: Some(name), ..Place::default() },
-            TopicKey::Id(id) => Place { topic_id: *id, ..Place::default() },
-        };
         let message = (answer.error_code == ErrorCode::OffsetOutOfRange.code()).then(|| out_of_range(target));
-        errors.add(place, answer.error_code, message.flatten().as_deref());
+        errors.add(place(target), answer.error_code, message.flatten().as_deref());
+    }
+}
+
+/// Adds the partitions with records to the request log, and the errors of a follower, which [`note`] does not see.
+pub(super) fn trace(trace: &Trace, fetch: &FetchContext, reads: &Reads, is_follower: bool) {
+    for (target, answer) in fetch.targets.iter().zip(&reads.answers) {
+        if !answer.records.is_empty() {
+            trace.add_records(place(target));
+        }
+        if is_follower {
+            trace.add_result(place(target), answer.error_code);
+        }
+    }
+}
+
+fn place(target: &Target) -> Place<'_> {
+    let place = Place { partition: Some(target.key.partition), ..Place::default() };
+    match &target.key.topic {
+        TopicKey::Name(name) => Place { topic: Some(name), ..place },
+        TopicKey::Id(id) => Place { topic_id: *id, ..place },
     }
 }
 

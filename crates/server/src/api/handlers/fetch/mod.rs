@@ -284,6 +284,7 @@ async fn respond(
     {
         Ok(fetch) => fetch,
         Err(code) => {
+            context.trace_error(code);
             let error_code = context.reject(code).code();
             let answer = Answer { error_code, session_id: NO_SESSION, ..Answer::default() };
             return encode::response(header, &answer);
@@ -301,6 +302,9 @@ async fn respond(
 
     let reads = read_or_wait(context, &mut fetch, limits).await?;
     if is_throttled(context, &reads, limits.reader) {
+        if let Some(trace) = &context.trace {
+            trace.throttled();
+        }
         let answer = throttled(context, &fetch);
         return encode::response(header, &answer);
     }
@@ -308,6 +312,9 @@ async fn respond(
     count_fetch(context, &fetch, &reads, limits.reader);
     if !limits.reader.is_follower() {
         activity::note(context, &fetch, &reads);
+    }
+    if let Some(trace) = &context.trace {
+        activity::trace(trace, &fetch, &reads, limits.reader.is_follower());
     }
     Ok(encode::response(header, &answer(context, &fetch, reads, version))?.holding(held))
 }
