@@ -332,7 +332,7 @@ bench-tiered: dist/klamm setup-test ## Measure CPU and memory of tiered storage 
 	KLAMM_BIN="$$PWD"/dist/klamm python3 -B integration/frameworks/object-stores/bench.py $(or $(GB),1)
 
 .PHONY: bench-backup
-bench-backup: dist/klamm setup-core ## Measure a backup, a second one and a restore of 1 GB (or GB), next to copying and hashing the same bytes
+bench-backup: dist/klamm setup-core ## Measure a backup, a second one, and restores of 1 GB (or GB) as a topic and as a node, next to a producer and a plain copy
 	KLAMM_BIN="$$PWD"/dist/klamm python3 -B integration/frameworks/object-stores/bench_backup.py $(or $(GB),1)
 
 # cargo also builds the binary for a benchmark, with the crates' test-util features. It must not replace target/dist/klamm.

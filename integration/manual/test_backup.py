@@ -85,27 +85,23 @@ def test_a_single_node(machine: Machine, examples: list[Example]) -> None:
     assert Client(machine).consume("orders") == ["apples"]
 
 
-@runs("backup/export", "backup/newer", "backup/merge", "backup/load")
+@runs("backup/topic")
 def test_a_deleted_topic_returns_after_producers_have_recreated_it(machine: Machine, examples: list[Example]) -> None:
-    (restore, start, export), (newer, merge, load) = examples[0].parts, examples[1:]
+    rename, append = examples[0].parts
     machine.serve()
     client = Client(machine)
-    client.tool("topics --create --topic orders --partitions 3")
-    send = "klamm console-producer --topic orders --property parse.key=true --property key.separator=:"
-    resume = "console-consumer --topic orders --group billing --from-beginning --max-messages"
-    machine.run(send, "alice:apples\nalice:pears\n")
-    assert client.tool(f"{resume} 1").startswith("apples")
-    machine.environment["ID"] = re.findall(r"Its id is (\w+)", machine.run("klamm backup backups"))[0]
+    client.tool("topics --create --topic orders")
+    client.produce("orders", "apples")
+    machine.run("klamm backup backups")
     client.tool("topics --delete --topic orders")
-    machine.run(send, "alice:plums\n")
-    machine.run(restore)
-    machine.serve(start)
-    for step in (export, newer, merge):
-        machine.run(step)
-    assert machine.attempt(merge).returncode != 0, "a repeated command must not append the records again"
-    machine.run(load)
-    assert client.consume("orders") == ["apples", "pears", "plums"]
-    assert client.tool(f"{resume} 2").startswith("pears\nplums")
+    client.produce("orders", "plums")
+
+    assert machine.attempt("klamm restore backups --topic orders").returncode != 0
+    machine.run(rename)
+    assert client.consume("orders-old") == ["apples"]
+    machine.run(append)
+    machine.run(append)
+    assert client.consume("orders") == ["plums", "apples"]
 
 
 @runs("backup/release")

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use super::{CommandLine, Settings};
-use klamm_backup::{Member, RestoreSources};
+use klamm_backup::{Member, RestoreSources, TopicOptions};
 use klamm_client::failure::Failure;
 use klamm_command::{Output, Run, Subcommand};
 use klamm_config::cluster::Controllers;
@@ -12,13 +12,17 @@ use klamm_config::cluster::Controllers;
 const NAME: &str = "restore";
 pub(super) static COMMANDS: [Subcommand; 1] = [Subcommand::of::<Restore>(NAME)];
 
-/// Create a data directory from a backup, from tiered storage, or from both
+/// Restore topics into a running cluster, or a whole cluster into a data directory
 ///
-/// Verifies the backup, and restores it as the first node of a new cluster. With the node's configuration, the other
-/// nodes of a static quorum then start with empty directories. It never overwrites data, and is safe to interrupt and to
-/// run again.
+/// With --topic, it copies those topics from the backup, with their settings and the positions of their groups. Otherwise
+/// it restores a backup, tiered storage or both as the first node of a new cluster. With the node's configuration, the
+/// other nodes of a static quorum then start with empty directories. It verifies the backup, never overwrites data, and
+/// is safe to interrupt and to run again.
 #[derive(Debug, clap::Parser)]
 #[command(name = NAME, bin_name = "klamm restore")]
+#[command(mut_arg("bootstrap_server", |option| option.requires("topic")))]
+#[command(mut_arg("command_config", |option| option.requires("topic")))]
+#[command(mut_arg("topic", |option| option.conflicts_with_all(["data_dir", "config", "overrides"])))]
 struct Restore {
     #[command(flatten)]
     sources: RestoreSources,
@@ -31,6 +35,8 @@ struct Restore {
     /// Set a key of the node's configuration; repeatable
     #[arg(long = "override", value_name = "KEY=VALUE")]
     overrides: Vec<String>,
+    #[command(flatten)]
+    topics: TopicOptions,
 }
 
 impl Restore {
@@ -71,12 +77,17 @@ fn member(settings: &Settings) -> Result<Member, Failure> {
 
 impl Run for Restore {
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
+        if self.topics.has_topics() {
+            return self.sources.restore_topics(self.topics, output).await;
+        }
+
         let (data, member) = match (self.settings()?, self.data_dir) {
             (Some(settings), _) => (settings.data_dir.clone(), Some(member(&settings)?)),
             (None, Some(data)) => (data, None),
             (None, None) => {
                 return Err(Failure::Usage(
-                    "name the directory with --data-dir, or the node's --config".to_owned(),
+                    "name the directory with --data-dir, or the node's --config, or topics with --topic"
+                        .to_owned(),
                 ));
             }
         };

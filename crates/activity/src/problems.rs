@@ -59,6 +59,7 @@ kinds! {
     LostSyncedWrites = "lost_synced_writes", WARNING;
     WriteStall = "write_stall", WARNING;
     TruncatedRecords = "truncated_records", CRITICAL;
+    UnfinishedRestore = "unfinished_restore", WARNING;
     StrayLogs = "stray_logs", WARNING;
     RetentionHeld = "retention_held", WARNING;
     DamagedRecords = "damaged_records", CRITICAL;

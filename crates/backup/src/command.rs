@@ -17,6 +17,7 @@ use crate::outcome::Start;
 use crate::pace::Pace;
 use crate::repository::{Repository, open_bucket};
 use crate::restore::{self, Order};
+use crate::topics::{self, TopicOptions};
 use crate::{inspect, nodes, overlap};
 use klamm_base::platform::Interrupts;
 use klamm_base::process::{descriptors, local_path};
@@ -91,11 +92,12 @@ pub struct RestoreSources {
     /// Location that klamm backup wrote
     #[arg(value_name = "BACKUP", required_unless_present = "remote")]
     backup: Option<PathBuf>,
-    /// The backup to restore, as klamm backup --list prints it [default: the newest complete one]
+    /// The backup to restore, as klamm backup --list prints it [default: the newest complete one; with --topic, the last
+    /// one before the topic's deletion]
     #[arg(long, value_name = "ID", requires = "backup")]
     id: Option<String>,
     /// Tiered storage of the lost cluster, alone or for the records after the backup. They stay there, and the new cluster
-    /// takes it over
+    /// takes it over. With --topic, it only replaces the location that the backup records
     #[arg(long, value_name = "URL")]
     remote: Option<String>,
     /// Add no newer records of --remote to these topics, such as the output of a job that will write them again; repeatable
@@ -188,6 +190,42 @@ impl RestoreSources {
             let _ = writeln!(io::stderr(), "{advice}");
         }
         Ok(())
+    }
+
+    /// Restores topics into a running cluster.
+    ///
+    /// # Errors
+    /// With the cause and the fix.
+    pub async fn restore_topics(
+        self,
+        options: TopicOptions,
+        output: Output<'_>,
+    ) -> std::result::Result<(), Failure> {
+        let Self { backup, id, remote, copying, .. } = self;
+        let Copying { dry_run: is_dry_run, instance_credentials, .. } = copying;
+        let backup = backup.ok_or_else(|| Failure::Usage("--topic needs a backup".to_owned()))?;
+        let names = options.names()?;
+        let location = remote.as_deref().map(Location::parse).transpose()?;
+
+        let cluster = options.connect.open().await?;
+        let runtime = Handle::current();
+        let work = move |pace: Pace<'_>| {
+            let bucket = location
+                .map(|location| open_bucket(&location.with_instance_credentials(instance_credentials)))
+                .transpose()?
+                .map(Arc::new);
+            let order = topics::Order {
+                repository: &Repository::for_reading(&backup, instance_credentials, runtime)?,
+                id: id.as_deref(),
+                bucket: bucket.as_ref(),
+                instance_credentials,
+                is_dry_run,
+                names: &names,
+                options: &options,
+            };
+            topics::run(&order, &cluster, pace)
+        };
+        Ok(write!(output, "{}", copying.supervise(work).await?)?)
     }
 }
 

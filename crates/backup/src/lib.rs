@@ -22,6 +22,7 @@
 //! - `restore` is the pipeline. Its sources are `source` (a backup) and `bucket` with `tiered` (tiered storage). `merge`
 //!   and `extend` plan the logs, [`repair`] reconciles the coordinators with them, also for `klamm recover`, and
 //!   `founding` writes and verifies the cluster;
+//! - `topics` restores single topics into a running cluster;
 //! - `retention` holds the restored topics, and `defaults` restores those for topics;
 //! - `room` finds a lack of disk space; [`report`] has the table of partitions;
 //! - [`pace`]: throttle, progress and interruption; `parallel`: threads; `command`, `nodes`: the command lines.
@@ -63,6 +64,7 @@ pub mod target;
 #[expect(clippy::unwrap_used, reason = "a test")]
 mod tests;
 mod tiered;
+mod topics;
 mod upload;
 mod verdict;
 pub mod wire;
@@ -72,3 +74,4 @@ pub use command::{COMMANDS, RestoreSources};
 pub use error::BackupError;
 pub use founding::{Member, complete_restore};
 pub use retention::Hold;
+pub use topics::TopicOptions;

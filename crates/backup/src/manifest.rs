@@ -22,7 +22,7 @@ pub(crate) const FILES: &str = "files";
 /// Suffix of [`Entry::corruption_marker`].
 pub(crate) const CORRUPT: &str = ".corrupt";
 /// Topics by which a cluster is recognized. Those of the coordinators come first, as they stay.
-const IDENTITIES_MAX: usize = 100;
+pub(crate) const IDENTITIES_MAX: usize = 100;
 const NODE_PREFIX: &str = "node-";
 const ID_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 
@@ -41,6 +41,9 @@ pub(crate) struct Manifest {
     /// Ids of directories and topics. Unlike its own id, they tell a cluster from a new one with the same configuration.
     #[serde(default)]
     pub identities: BTreeSet<String>,
+    /// Ids of all topics by their names. Earlier releases do not record them.
+    #[serde(default)]
+    pub topics: Option<BTreeMap<String, String>>,
     #[serde(default)]
     pub writer: Writer,
     /// True if the command of an earlier release has written it, which records no writer.
@@ -190,6 +193,7 @@ impl Manifest {
         (self.gaps, self.offloaded) = (newest.gaps(&all), newest.offloaded(&all));
         self.hides_offloaded = censuses.iter().any(Census::hides_offloaded);
         self.is_incomplete |= !self.gaps.is_empty();
+        self.topics = Some(newest.topics.iter().map(|(id, (name, _))| (name.clone(), id.clone())).collect());
         let topics = censuses.iter().flat_map(|census| &census.topics);
         let topics: BTreeSet<_> = topics.map(|(id, (name, _))| (!name.starts_with('_'), id)).collect();
         let topics = topics.into_iter().take(IDENTITIES_MAX).map(|(_, id)| id);

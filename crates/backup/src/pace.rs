@@ -31,7 +31,8 @@ impl<'a> Pace<'a> {
         if (self.is_interrupted)() { Err(BackupError::Interrupted) } else { Ok(()) }
     }
 
-    /// Begins work on this many bytes. `verb` is what is then said of them, such as "copied".
+    /// Begins work on this many bytes. `verb` is what is then said of them, such as "copied". A total of 0 is
+    /// unknown.
     pub fn stage(self, verb: &'static str, total: u64) -> Stage<'a> {
         let state = State { progress: Progress::new(total), done: 0, due: Instant::now() };
         Stage { pace: self, verb, total, state: Mutex::new(state) }
@@ -67,9 +68,12 @@ impl Stage<'_> {
         let mut state = self.state.lock();
         state.done += bytes;
         let done = state.done.min(self.total);
-        state
-            .progress
-            .show(done, &format!("{} of {} {}", HumanBytes(done), HumanBytes(self.total), self.verb));
+        let text = if self.total == 0 {
+            format!("{} {}", HumanBytes(state.done), self.verb)
+        } else {
+            format!("{} of {} {}", HumanBytes(done), HumanBytes(self.total), self.verb)
+        };
+        state.progress.show(done, &text);
         if let Some(rate) = self.pace.throttle {
             let earliest =
                 Instant::now().checked_sub(SLICE).map_or(state.due, |recent| recent.max(state.due));

@@ -16,6 +16,7 @@ use crate::offloaded::{Access, Tier};
 use crate::outcome::{Backed, Outcome};
 use crate::pace::Pace;
 use crate::repair::{Logs, Repairs, Reset};
+use crate::report::Restored;
 use crate::repository::Repository;
 use crate::source::{self, Placement, Scrub};
 use crate::target::{NewDataDirectory, STAGING};
@@ -56,6 +57,17 @@ struct Stores {
     image: Image,
     logs: Logs,
     backed: Option<Backed>,
+}
+
+/// A backup that is opened in TMPDIR, to be read.
+pub(crate) struct OpenedBackup {
+    pub manifest: Manifest,
+    pub image: Image,
+    pub logs: Logs,
+    pub partitions: Vec<Restored>,
+    // The stores must close before their directory is removed.
+    _stores: Vec<Recovery>,
+    _scratch: Temporary,
 }
 
 /// Blocks; `runtime` sends the requests.
@@ -160,8 +172,8 @@ fn choose<'a>(order: &Order<'_>, repository: &'a Repository, id: Option<&str>) -
     Ok(Chosen { repository, manifest, tier })
 }
 
-/// Refuses to choose a backup if another may be the right one.
-fn check_default(repository: &Repository, manifest: &Manifest, tier: &mut Tier<'_>) -> Result<()> {
+/// Refuses to choose a backup if the location has those of two copies of a cluster.
+pub(crate) fn refuse_fork(repository: &Repository, manifest: &Manifest) -> Result<()> {
     let (ids, shown) = (repository.ids()?, &repository.shown);
     let Some((newest, chosen)) = ids.last().zip(manifest.id()) else { return Ok(()) };
     let writer = repository.manifest(newest)?.writer;
@@ -174,6 +186,16 @@ fn check_default(repository: &Repository, manifest: &Manifest, tier: &mut Tier<'
             repository.manifest(other)?.writer.lineage
         ));
     }
+    Ok(())
+}
+
+/// Refuses to choose a backup if another may be the right one.
+fn check_default(repository: &Repository, manifest: &Manifest, tier: &mut Tier<'_>) -> Result<()> {
+    refuse_fork(repository, manifest)?;
+    let ids = repository.ids()?;
+    let shown = &repository.shown;
+    let Some(chosen) = manifest.id().filter(|_| !ids.is_empty()) else { return Ok(()) };
+
     let sizes = repository.sizes(manifest)?;
     let verdict = Verdict::of(manifest, &sizes, &tier.missing(manifest)?);
     let is_complete = |id: &&String| {
@@ -195,6 +217,35 @@ fn check_default(repository: &Repository, manifest: &Manifest, tier: &mut Tier<'
         ));
     }
     Ok(())
+}
+
+/// Verifies and opens a backup as a dry run does.
+pub(crate) fn open_temporarily(
+    repository: &Repository,
+    id: Option<&str>,
+    bucket: Option<&Bucket>,
+    instance_credentials: bool,
+    pace: Pace<'_>,
+) -> Result<OpenedBackup> {
+    let order = Order {
+        backup: Some((repository, id)),
+        bucket,
+        kept_topics: &[],
+        data: &std::env::temp_dir(),
+        member: None,
+        is_dry_run: true,
+        instance_credentials,
+    };
+    let chosen = choose(&order, repository, id)?;
+    let scratch = source::scratch(repository, chosen.manifest.nodes.iter())?;
+    let first = scratch.path().join("first");
+
+    let Stores { opened, image, logs, backed } =
+        open_backup(&order, chosen, (&first, Placement::Temporary), scratch.path(), pace)?;
+    let Some(Backed { manifest, partitions, .. }) = backed else {
+        unreachable!("these stores are a backup's")
+    };
+    Ok(OpenedBackup { manifest, image, logs, partitions, _stores: opened, _scratch: scratch })
 }
 
 /// Checks the disk space before anything is copied. Returns a directory in TMPDIR.

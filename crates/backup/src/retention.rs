@@ -47,7 +47,7 @@ impl Oldest {
         Some(Self { timestamp_ms, later_bytes: Some(segments.map(|one| one.bytes).sum()) })
     }
 
-    fn is_expired(self, config: &TopicConfig, now_ms: TimestampMs) -> bool {
+    pub fn is_expired(self, config: &TopicConfig, now_ms: TimestampMs) -> bool {
         let sizes = self.later_bytes.zip(u64::try_from(config.retention_bytes).ok());
         let is_old =
             config.retention_ms >= 0 && now_ms.saturating_sub(self.timestamp_ms) > config.retention_ms;
@@ -72,6 +72,12 @@ pub struct Hold {
 
 fn stored_list(image: &Image) -> Option<&String> {
     image.config(&ConfigResource::cluster())?.get(RETENTION_HOLD)
+}
+
+/// True if the cluster-wide list has a topic on hold.
+pub(crate) fn is_listed(image: &Image, topic: &str) -> bool {
+    let mut names = stored_list(image).into_iter().flat_map(|list| list.split(','));
+    names.any(|name| [topic, "*"].contains(&name.trim()))
 }
 
 fn list_of<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {

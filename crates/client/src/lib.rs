@@ -3,6 +3,7 @@
 //! - [`admin`], [`groups`] and [`offsets`]: typed operations on a [`cluster::Cluster`], which routes and retries them.
 //! - [`reader`]: reads a partition completely, or says why not. [`producer`] and [`consumer`] behave as Kafka's.
 //! - [`partition`]: Fetch, Produce and ListOffsets messages, for callers that choose the node themselves.
+//!   [`pipeline`] writes many finished batches to one partition.
 //! - [`Peer`]: one other node over one connection, for replica fetchers, the quorum and transaction markers.
 //! - [`Outbox`]: batches items for other brokers into requests.
 //! - [`ControllerChannel`]: the active controller, which may be this node.
@@ -33,6 +34,7 @@ pub mod offsets;
 mod outbox;
 pub mod partition;
 mod peer;
+pub mod pipeline;
 pub mod producer;
 mod properties;
 pub mod reader;

@@ -116,7 +116,9 @@ pub fn parse_with_default_cluster(
     let only_reads = READING
         .split(' ')
         .any(|word| name == word || matches.subcommand_name() == Some(word) || is_given(word))
-        || (name.ends_with("consume") || name.ends_with("console-consumer")) && !is_given("group");
+        || (name.ends_with("consume") || name.ends_with("console-consumer")) && !is_given("group")
+        // It connects to no cluster.
+        || name == "restore" && !is_given("topic");
     if let Some(server) = server.as_ref().filter(|_| !only_reads) {
         // A closed standard error has no reader.
         let _ = writeln!(io::stderr(), "Using the cluster at {server}.");

@@ -68,7 +68,7 @@ fn short(strategy: &str) -> &str {
     strategy.trim().strip_prefix(STRATEGY_PACKAGE).unwrap_or(strategy.trim())
 }
 
-/// True for the topic keys of schema validation, which Apache Kafka does not have.
+/// True for the topic keys that Apache Kafka does not have, such as those of schema validation.
 pub fn is_key(name: &str) -> bool {
     ["confluent.", "redpanda.", "klamm."].iter().any(|vendor| name.starts_with(vendor))
         && find(TOPIC_KEYS, name).is_some()

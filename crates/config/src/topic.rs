@@ -58,11 +58,20 @@ config_keys! {
     "confluent.value.schema.validation": bool = "false", Resource, Any, "Rejects records whose value lacks the id of a schema of its subject.";
     "confluent.value.subject.name.strategy": String = "TopicNameStrategy", Resource, Checked(check_strategy, STRATEGIES), "How schema validation names the subject of a value.";
     "klamm.key.schema.payload.validation": bool = "false", Resource, Any, "Like confluent.key.schema.validation, and also decodes the key with its schema.";
+    "klamm.restore.source": String = "", Resource, Any, "Backup and topic from which `klamm restore --topic` is filling the topic. While it is set, other producers are refused, and nothing expires or is compacted.";
     "klamm.value.schema.payload.validation": bool = "false", Resource, Any, "Like confluent.value.schema.validation, and also decodes the value with its schema.";
     "redpanda.key.schema.id.validation": bool = "false", Resource, Any, "Synonym of confluent.key.schema.validation.";
     "redpanda.key.subject.name.strategy": String = "TopicNameStrategy", Resource, Checked(check_strategy, STRATEGIES), "Synonym of confluent.key.subject.name.strategy.";
     "redpanda.value.schema.id.validation": bool = "false", Resource, Any, "Synonym of confluent.value.schema.validation.";
     "redpanda.value.subject.name.strategy": String = "TopicNameStrategy", Resource, Checked(check_strategy, STRATEGIES), "Synonym of confluent.value.subject.name.strategy.";
+}
+
+/// Key that marks a topic whose restore is unfinished.
+pub const RESTORE_SOURCE: &str = "klamm.restore.source";
+
+/// True if these overrides of a topic have a [`RESTORE_SOURCE`].
+pub fn is_restoring(overrides: &BTreeMap<String, String>) -> bool {
+    overrides.get(RESTORE_SOURCE).is_some_and(|source| !source.is_empty())
 }
 
 const THROTTLED: &str = "[partitionId]:[brokerId],[partitionId]:[brokerId],...";

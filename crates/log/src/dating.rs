@@ -6,6 +6,7 @@
 use bytes::{Bytes, BytesMut};
 
 use super::partition::Partition;
+use super::restoring::is_restored;
 use klamm_base::types::TimestampMs;
 use klamm_protocol::batch::{
     BASE_TIMESTAMP_AT, BatchView, HEADER_BYTES, LENGTH_PREFIX_BYTES, MAX_TIMESTAMP_AT, set_crc,
@@ -70,7 +71,7 @@ fn dated(bytes: Bytes, present: Present) -> Bytes {
 }
 
 fn rewritten(bytes: &Bytes, present: Present) -> Option<Bytes> {
-    let batch = BatchView::first(bytes).ok().filter(BatchView::crc_matches)?;
+    let batch = BatchView::first(bytes).ok().filter(|batch| batch.crc_matches() && !is_restored(batch))?;
     let compression = batch.compression()?;
     let records = decompress(compression, batch.body(), MAX_INFLATED_BYTES).ok()?;
     let (old_base, base) = (batch.base_timestamp(), present.translate(batch.base_timestamp()));

@@ -16,6 +16,7 @@
 //!   consumers, and the index of aborted transactions. `verification` ensures that no transaction begins
 //!   without the knowledge of its coordinator.
 //! - `conditional` appends only at an expected end of the log, for writers that decide on what they have read.
+//! - [`restoring`] admits only the batches of `klamm restore --topic`, each at its offset.
 //! - `tier` lets a [`RemoteLog`] move the oldest records to tiered storage, and serves reads of them from it.
 //! - `large_batches` bounds what consumers hold of batches that exceed a response, with a `memory_pool`.
 //! - `retention` moves the log start, and `trim` removes what is below it. `owner` makes that, compaction and
@@ -49,6 +50,7 @@ mod producers;
 mod read;
 mod removal;
 mod repair;
+pub mod restoring;
 mod retention;
 mod role;
 mod scan;

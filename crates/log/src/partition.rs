@@ -363,8 +363,13 @@ impl Partition {
         let valid = contain(|| validate(batch, origin, &config.1, &self.name, now_ms));
         let valid = valid.ok_or_else(unreadable).flatten();
         let valid = valid.inspect_err(|_| self.expect_resend(producer)).map_err(with_start)?;
-        let check =
-            |inner: &mut Inner, batch: &BatchView| inner.producers.check(batch, origin, guard, &self.name);
+        let is_restored = config.1.is_restoring && !origin.is_trusted();
+        let check = |inner: &mut Inner, batch: &BatchView| {
+            if is_restored {
+                return super::restoring::check_offset(batch, inner.log_end);
+            }
+            inner.producers.check(batch, origin, guard, &self.name)
+        };
         let appended = self.enqueue_from(valid, source, extra, &config.1, now_ms, check).map_err(with_start);
         self.shared.tails.trim();
         appended
@@ -421,7 +426,7 @@ impl Partition {
             let message = format!("The leader epoch of partition {} is not {leader_epoch}", self.name);
             return Err(AppendError::with(ErrorCode::NotLeaderOrFollower, message));
         }
-        if bytes > config.segment_bytes && !origin.is_trusted() {
+        if bytes > config.segment_bytes && !origin.is_trusted() && !config.is_restoring {
             let message = format!(
                 "Message batch size is {bytes} bytes in append to partition {}, which exceeds the \
                  maximum configured segment size of {}.",

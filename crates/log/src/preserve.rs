@@ -45,6 +45,9 @@ impl Partition {
     /// True if retention must delete nothing.
     #[doc(hidden)]
     pub fn is_held(&self) -> bool {
+        if self.log_config().is_restoring {
+            return true;
+        }
         let held = self.shared.preservation.held_topics.lock();
         held.contains(&**self.topic()) || held.contains("*")
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use klamm_base::types::{Offset, PartitionId};
 use klamm_config::TopicConfig;
 use klamm_config::schemas::SchemaValidation;
+use klamm_config::topic::is_restoring;
 use klamm_protocol::compression::Compression;
 
 #[derive(Clone, Debug)]
@@ -38,11 +39,13 @@ pub struct LogConfig {
     /// `i64::MAX` when disabled.
     pub(crate) flush_ms: i64,
     pub(crate) schema_validation: Option<Arc<SchemaValidation>>,
+    /// See [`restoring`](super::restoring).
+    pub(crate) is_restoring: bool,
 }
 
 impl From<&TopicConfig> for LogConfig {
     fn from(config: &TopicConfig) -> Self {
-        Self {
+        let log = Self {
             max_message_bytes: usize::try_from(config.max_message_bytes).unwrap_or(0),
             max_decompressed_message_bytes: usize::try_from(config.max_decompressed_message_bytes)
                 .unwrap_or(0),
@@ -78,11 +81,30 @@ impl From<&TopicConfig> for LogConfig {
             flush_messages: config.flush_messages,
             flush_ms: config.flush_ms,
             schema_validation: SchemaValidation::of(&config.layers.resource).map(Arc::new),
-        }
+            is_restoring: false,
+        };
+
+        if is_restoring(&config.layers.resource) { log.for_restore() } else { log }
     }
 }
 
 impl LogConfig {
+    /// The original topic has accepted the restored records, maybe under other settings.
+    fn for_restore(self) -> Self {
+        Self {
+            is_restoring: true,
+            max_message_bytes: usize::MAX,
+            max_decompressed_message_bytes: usize::MAX,
+            compacts: false,
+            log_append_time: false,
+            timestamp_before_max_ms: i64::MAX,
+            timestamp_after_max_ms: i64::MAX,
+            compression: None,
+            schema_validation: None,
+            ..self
+        }
+    }
+
     /// Returns the maximum age of an active segment: `segment.ms` less a pseudo-random part of the jitter, so
     /// that the segments of many partitions do not roll together (`LogConfig.randomSegmentJitter`).
     pub(crate) fn roll_ms(&self, partition: PartitionId, base_offset: Offset) -> i64 {

@@ -7,6 +7,7 @@
 
 use bytes::{Bytes, BytesMut};
 
+use super::restoring;
 use super::scan::{Summary, scan};
 use super::settings::LogConfig;
 use super::types::{AppendError, Origin};
@@ -51,6 +52,10 @@ pub fn validate(
     validation.header(&batch)?;
     let seen = validation.records(&batch)?;
     let batch = validation.rewrite(batch, &seen)?;
+    if config.is_restoring {
+        // It keeps the time of its first append.
+        return Ok(ValidBatch { batch, log_append_time: None });
+    }
     Ok(validation.stamp(batch, seen.max_timestamp))
 }
 
@@ -113,7 +118,9 @@ impl Validation<'_> {
 
     fn header(&self, batch: &BatchView) -> Result<(), AppendError> {
         let is_client = self.origin == Origin::Client;
-        if is_client && batch.base_offset() != 0 {
+        if self.config.is_restoring {
+            restoring::check_writer(batch, self.partition)?;
+        } else if is_client && batch.base_offset() != 0 {
             let base_offset = batch.base_offset();
             return Err(self.invalid(format_args!(
                 "The baseOffset of the record batch should be 0, but it is {base_offset}"
@@ -331,7 +338,7 @@ impl Validation<'_> {
 }
 
 /// Returns the records with the offsets 0, 1, 2 and so on (`LogValidator.buildRecordsAndAssignOffsets`).
-fn renumbered(mut records: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn renumbered(mut records: &[u8]) -> Option<Vec<u8>> {
     let mut out = Vec::with_capacity(records.len());
     let mut head = Vec::new();
     for index in 0_i64.. {

@@ -18,6 +18,7 @@ mod settings;
 pub mod testing;
 #[cfg(test)]
 mod tests;
+mod used_ids;
 
 use std::io;
 
@@ -34,6 +35,7 @@ pub use scalar::Scalar;
 pub use schema::{Definition, Format, Reference, Schema};
 pub use selection::{Recent, Selection, Wanted, recent};
 pub use settings::Settings;
+pub use used_ids::UsedIds;
 
 /// Why a record is not encoded or decoded. The texts name the cause and the fix.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -146,7 +146,7 @@ impl IndexBuilder {
 
 /// The parts of the index files that reads need.
 #[derive(Debug, Default)]
-pub(crate) struct Lookup {
+pub struct Lookup {
     /// Last offsets of batches, with their positions.
     positions: Vec<(Offset, u64)>,
     /// Largest timestamps so far, with their offsets.

@@ -53,18 +53,25 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as directory:
         backups = Path(directory, "backups")
         with serve("klamm", directory) as broker:
+            began = time.monotonic()
             fill(broker, "first", gigabytes * 1_000)
+            producer_seconds = time.monotonic() - began
             command, costs = f"backup {backups} --bootstrap-server {broker.address}", {}
             of_broker = broker.measure(lambda: costs.update(backup=run(command)))
             first = size(backups)
             fill(broker, "second", gigabytes * 10)
             costs["second backup"] = run(command)
             added = size(backups) - first
+            broker.tool("topics --delete --topic first")
+            costs["restore of the topic"] = run(f"restore {backups} --topic first -b {broker.address}")
+            assert broker.offset("first", "latest") == gigabytes * 1_000_000
         shutil.rmtree(Path(directory, "data"))
         plain = copy_and_hash(backups / "files", Path(directory, "copy"))
         costs["restore"] = run(f"restore {backups} --data-dir {directory}/restored")
     print(f"{first / 1e6:.0f} MB; copying and hashing them takes {plain:.1f} s")
-    print(f"The broker's RSS grows by {of_broker.more_mb:.0f} MB. The second backup adds {added / first:.1%}.\n")
+    print(f"The broker's RSS grows by {of_broker.more_mb:.0f} MB. The second backup adds {added / first:.1%}.")
+    speed = producer_seconds / costs["restore of the topic"][0]
+    print(f"The producer takes {producer_seconds:.1f} s. The topic is restored at {speed:.0%} of its speed.\n")
     print("| step | time | ratio | peak RSS of the command |\n|---|---:|---:|---:|")
     for step, (seconds, megabytes) in costs.items():
         print(f"| {step} | {seconds:.1f} s | {seconds / plain:.2f} | {megabytes:.0f} MB |")

@@ -24,6 +24,7 @@ mod cluster_transactions;
 mod command_line;
 mod console_tools;
 mod data_dir;
+mod deleted_topic;
 mod deprecated;
 mod disk_faults;
 mod doctor;

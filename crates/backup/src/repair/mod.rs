@@ -16,8 +16,9 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use klamm_base::error::StorageError;
-use klamm_base::types::{Offset, TimestampMs};
+use klamm_base::types::{Offset, ProducerId, TimestampMs};
 use klamm_config::TopicConfig;
+use klamm_coordinator::share_state::types::SharePartition;
 use klamm_log::{AppendError, LeaderAssignment, LogManager, Marker, Origin, Partition, ReadUpTo};
 use klamm_metadata::Image;
 use klamm_metadata::recover::Recovery;
@@ -51,6 +52,10 @@ pub struct Repairs {
     positions: usize,
     /// Committed offsets after the repairs, by group, topic and partition.
     pub(crate) committed: BTreeMap<(Arc<str>, Arc<str>, i32), Offset>,
+    /// Metadata of those that have any.
+    pub(crate) commit_metadata: BTreeMap<(Arc<str>, Arc<str>, i32), Arc<str>>,
+    /// Start offsets of share groups before the repairs.
+    pub(crate) share_starts: BTreeMap<SharePartition, Offset>,
     /// Highest schema id that is reserved, in the default context.
     schema_id: Option<i32>,
     /// See [`klamm_registry::Merged::renamed`].
@@ -94,6 +99,12 @@ impl Repairs {
     /// See [`Self::plan`].
     pub fn of_recovery(recovery: &Recovery) -> Result<Self, StorageError> {
         Self::plan(recovery.image(), &logs_of(recovery.image(), recovery.logs()), Reset::Contradicted)
+    }
+
+    /// True if the producer's open transaction in this partition is committed.
+    pub(crate) fn commits(&self, partition: PartitionKey, producer_id: ProducerId) -> bool {
+        let mut markers = self.markers.get(&partition).into_iter().flatten();
+        markers.any(|marker| marker.producer_id == producer_id && marker.is_commit)
     }
 
     /// Appends the repairs durably, in the leader epochs of the image, in which this node is the only replica.

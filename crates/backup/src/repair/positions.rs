@@ -91,9 +91,11 @@ pub(super) fn plan_committed_offsets(
             if is_replaced {
                 end = logs.get(&(topic_id, partition)).map_or(0, |log| log.offsets().log_start);
             }
-            repairs
-                .committed
-                .insert((Arc::clone(&group_id), Arc::clone(&topic), partition), value.offset.min(end));
+            let position = (Arc::clone(&group_id), Arc::clone(&topic), partition);
+            if !value.metadata.is_empty() {
+                repairs.commit_metadata.insert(position.clone(), Arc::clone(&value.metadata));
+            }
+            repairs.committed.insert(position, value.offset.min(end));
             if value.offset > end || is_replaced {
                 value = CommittedOffset { offset: end, leader_epoch: -1, topic_id, ..value };
                 repairs.positions += usize::from(!is_replaced);
@@ -142,6 +144,7 @@ pub(super) fn plan_share_groups(
             Ok::<_, RecordError>(())
         })?;
         for (share, state) in states {
+            repairs.share_starts.insert(share.clone(), state.start_offset);
             let is_beyond = |end: &Offset| {
                 state.start_offset > *end || state.batches.iter().any(|batch| batch.last_offset >= *end)
             };

@@ -27,6 +27,9 @@ pub enum Kind {
     Group = 32,
 }
 
+/// `AlterConfigOp.OpType.APPEND`.
+const APPEND: i8 = 2;
+
 /// Source of a value that nobody has set (`ConfigSource.DEFAULT_CONFIG`).
 pub const DEFAULT_SOURCE: i8 = 5;
 
@@ -127,22 +130,43 @@ pub async fn alter(
                     .with_config_operation(i8::from(value.is_none()))
                     .with_value(value.as_deref().map(text))
             });
-            let resource = AlterConfigsResource::default()
-                .with_resource_type(kind as i8)
-                .with_resource_name(text(name))
-                .with_configs(configs.collect());
-            let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-            let response = match broker_of(cluster, kind, name) {
-                Some(broker) => cluster.ask_node(broker, request).await?,
-                None => cluster.ask_controller(request).await?,
-            };
-            response
-                .responses
-                .iter()
-                .try_for_each(|result| check(result.error_code, result.error_message.as_deref()))
+            send_changes(cluster, kind, name, configs.collect()).await
         })
     }
     boxed(cluster, kind, name, changes).await
+}
+
+/// Atomically adds comma-separated items to a list, unless it has them.
+pub async fn append(
+    cluster: &Cluster,
+    kind: Kind,
+    name: &str,
+    key: &str,
+    items: &str,
+) -> Result<(), Failure> {
+    let change = AlterableConfig::default()
+        .with_name(text(key))
+        .with_config_operation(APPEND)
+        .with_value(Some(text(items)));
+    send_changes(cluster, kind, name, vec![change]).await
+}
+
+async fn send_changes(
+    cluster: &Cluster,
+    kind: Kind,
+    name: &str,
+    changes: Vec<AlterableConfig>,
+) -> Result<(), Failure> {
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(kind as i8)
+        .with_resource_name(text(name))
+        .with_configs(changes);
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    let response = match broker_of(cluster, kind, name) {
+        Some(broker) => cluster.ask_node(broker, request).await?,
+        None => cluster.ask_controller(request).await?,
+    };
+    response.responses.iter().try_for_each(|result| check(result.error_code, result.error_message.as_deref()))
 }
 
 /// The names of the resources that have configurations.

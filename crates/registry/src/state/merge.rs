@@ -5,12 +5,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use uuid::Uuid;
+
 use super::{Records, Registry, Settings, Version};
 use crate::config::Level;
 use crate::definition::Definition;
 use crate::json;
 use crate::record::{self, IdValue, Key, ModeValue, Record};
 use crate::subject::{self, ANY_CONTEXT, DEFAULT_CONTEXT};
+use crate::wire::SchemaId;
 
 /// A key with its value.
 type Pair = (Key, Vec<u8>);
@@ -55,6 +58,18 @@ impl Replay {
             Ok(_) | Err(_) => {}
         }
         self.progress = (timestamp.max(self.progress.0), self.progress.1 + 1);
+    }
+
+    /// Returns the GUIDs of the schemas that have this id, in any context.
+    pub fn schemas_of(&self, id: SchemaId) -> BTreeSet<Uuid> {
+        let registry = &self.registry;
+        match id {
+            SchemaId::Id(id) => {
+                let versions = registry.ids.keys().flat_map(|context| registry.with_id(context, id));
+                versions.map(|version| version.guid).collect()
+            }
+            SchemaId::Guid(guid) => registry.with_guid(guid).iter().map(|version| version.guid).collect(),
+        }
     }
 
     /// Combines this restored log with another copy. Afterwards each context skips `skipped` ids, and gives only ids above

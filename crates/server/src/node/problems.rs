@@ -16,6 +16,7 @@ use klamm_base::types::{
 };
 use klamm_config::dynamic::{BACKUP_DAMAGE, RELEASE_RETENTION, RETENTION_HOLD, UNCLEAN_ELECTIONS};
 use klamm_config::listener::host_port;
+use klamm_config::topic::is_restoring;
 use klamm_log::Partition;
 use klamm_metadata::controller::topics::spread_replicas;
 use klamm_metadata::image::{BrokerImage, ConfigResource, Image, TopicImage};
@@ -74,6 +75,7 @@ pub fn of_cluster(broker: &BrokerHandles, sees: Sees<'_>) -> Vec<Finding> {
     problems.extend(partitions.failures(&address(image.brokers.values().find(|one| !one.fenced))));
     problems.extend(unclean_election(&image, broker.clock.now_ms(), sees));
     problems.extend(held_topics(broker, sees));
+    problems.extend(unfinished_restores(&image, sees));
     // Nobody expects a single broker to survive its own loss.
     if image.brokers.len() > 1 {
         problems.extend(partitions.risks());
@@ -153,6 +155,24 @@ fn held_topics(broker: &BrokerHandles, sees: Sees<'_>) -> Option<Finding> {
     );
     (!names.is_empty())
         .then(|| Kind::RetentionHeld.found(cause, &fix).titled("Retention is on hold".to_owned()))
+}
+
+fn unfinished_restores(image: &Image, sees: Sees<'_>) -> Option<Finding> {
+    let mut names = Names::default();
+    for (resource, values) in image.configs() {
+        if is_restoring(values) && sees(ResourceType::Topic, &resource.name) {
+            names.add(text::name(&resource.name));
+        }
+    }
+    if names.is_empty() {
+        return None;
+    }
+
+    let cause = format!(
+        "Producers cannot write to these topics until `klamm restore --topic` has finished: {names}."
+    );
+    let fix = "If that command no longer runs, run it again. It continues where it stopped.";
+    Some(Kind::UnfinishedRestore.found(cause, fix).titled("A restore is unfinished".to_owned()))
 }
 
 fn few_voters(broker: &BrokerHandles) -> Option<Finding> {

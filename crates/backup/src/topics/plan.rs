@@ -1,0 +1,251 @@
+//! Decides how each topic is restored, and changes nothing.
+
+use std::collections::BTreeSet;
+
+use uuid::Uuid;
+
+use super::copy::{ReadBack, TargetLog as _, read_back};
+use super::live::{LiveCluster, LiveTopic, Settings, about};
+use super::options::TopicNames;
+use super::saved::SavedTopic;
+use super::{Order, Report, groups};
+use crate::error::{BackupError, Result, failed};
+use crate::manifest::Manifest;
+use klamm_base::error::ErrorCode;
+use klamm_client::admin::topics::NewTopic;
+use klamm_client::failure::Failure;
+use klamm_config::topic::RESTORE_SOURCE;
+use klamm_config::{BrokerConfig, TopicConfig};
+use klamm_log::restoring::{RestoreProducer, is_restored};
+use klamm_metadata::recover::ShortList;
+
+pub(super) struct TopicPlan<'a> {
+    pub name: &'a str,
+    pub saved: SavedTopic,
+    pub action: Action,
+    /// The configuration that the topic will have.
+    pub config: TopicConfig,
+}
+
+pub(super) enum Action {
+    Create(NewTopic),
+    /// Appends to an existing topic, or continues its restore.
+    Extend {
+        topic: LiveTopic,
+        new_settings: Settings,
+    },
+    /// An earlier run has ended its restore. Has the contents of each partition.
+    Compare(Vec<ReadBack>),
+}
+
+/// Value of [`RESTORE_SOURCE`].
+fn source_of(manifest: &Manifest, topic: &str) -> String {
+    let id = manifest.id().filter(|_| manifest.format > 1);
+    format!("{}/{topic}", id.unwrap_or_default())
+}
+
+/// Returns the backup that an unfinished restore has used.
+pub(super) fn backup_id_of(topic: &LiveTopic) -> Option<&str> {
+    Some(topic.restore_source()?.split_once('/')?.0).filter(|id| !id.is_empty())
+}
+
+/// Refuses an existing topic without `--append`, unless it may be the result of a restore.
+pub(super) fn check_existing(
+    order: &Order<'_>,
+    live: &LiveCluster<'_>,
+    name: &str,
+    topic: &LiveTopic,
+) -> Result<()> {
+    if order.options.append || topic.restore_source().is_some() {
+        return Ok(());
+    }
+
+    let partitions = (0..topic.partition_count).map(|number| (number, ())).collect();
+    let begin_restored = live.map_partitions(name, topic.id, partitions, |(), log| {
+        let offsets = log.offsets()?;
+        Ok(!offsets.is_empty() && log.read(offsets)?.batches.first().is_some_and(is_restored))
+    })?;
+    if begin_restored.contains(&true) { Ok(()) } else { Err(exists(name)) }
+}
+
+pub(super) fn creation_failed(name: &str, failure: Failure) -> BackupError {
+    if failure.code() == Some(ErrorCode::TopicAlreadyExists) {
+        return exists(name);
+    }
+    if failure.code() == Some(ErrorCode::InvalidReplicationFactor) {
+        return BackupError::Failed(format!(
+            "topic {name}: {failure}\nFor another replication factor, create the topic yourself, and add --append."
+        ));
+    }
+    about(name)(failure)
+}
+
+fn exists(name: &str) -> BackupError {
+    BackupError::Failed(format!(
+        "topic {name} exists, and was not changed. Choose one of these:\n  \
+         --as NAME  restores the saved topic under another name\n  \
+         --append   adds the saved records behind those that {name} has now\n\
+         Or, if you do not need the present topic, stop the clients that create it, delete it, and run this command again."
+    ))
+}
+
+impl<'a> TopicPlan<'a> {
+    pub fn new(
+        order: &Order<'_>,
+        live: &LiveCluster<'_>,
+        manifest: &Manifest,
+        names: &'a TopicNames,
+        saved: SavedTopic,
+        report: &mut Report,
+    ) -> Result<Self> {
+        let name = names.target.as_str();
+        if !saved.gaps.is_empty() {
+            let gaps = format!("records of {} are missing: {}.", names.saved, ShortList(&saved.gaps));
+            if !order.options.allow_incomplete {
+                return failed(format!(
+                    "{gaps}\nChoose another backup with --id, or restore the other records with --allow-incomplete."
+                ));
+            }
+            report.warnings.push(gaps);
+        }
+
+        let source = source_of(manifest, &names.saved);
+        let plan = match live.describe(name)? {
+            None => Self::for_new_topic(live, name, saved, source)?,
+            Some(topic) => Self::for_existing_topic(order, live, name, saved, source, topic)?,
+        };
+        if matches!(plan.action, Action::Compare(_)) {
+            return Ok(plan);
+        }
+        if let Action::Extend { topic, .. } = &plan.action {
+            report.warnings.extend(plan.differences(topic));
+        }
+
+        // Under a new name, the topic has no consumers yet.
+        if names.saved == names.target && !order.options.skip_active_groups {
+            let active = groups::active(live, &plan.saved)?;
+            if !active.is_empty() {
+                return failed(format!(
+                    "these groups of {name} have members, so their positions cannot be restored, and they would process \
+                     records twice or skip them: {}. Stop their consumers, or add --skip-active-groups",
+                    ShortList(&active)
+                ));
+            }
+        }
+        Ok(plan)
+    }
+
+    fn for_new_topic(
+        live: &LiveCluster<'_>,
+        name: &'a str,
+        saved: SavedTopic,
+        source: String,
+    ) -> Result<Self> {
+        let topic = NewTopic::new(name, saved.partition_count(), saved.replication_factor)
+            .with_configs(&saved.settings)
+            .with_configs([(RESTORE_SOURCE, source)]);
+        let validated = live.create(topic.clone(), true).map_err(|failure| creation_failed(name, failure))?;
+        Ok(Self {
+            name,
+            saved,
+            action: Action::Create(topic),
+            config: resolve(&validated.effective_settings),
+        })
+    }
+
+    fn for_existing_topic(
+        order: &Order<'_>,
+        live: &LiveCluster<'_>,
+        name: &'a str,
+        saved: SavedTopic,
+        source: String,
+        topic: LiveTopic,
+    ) -> Result<Self> {
+        let config = resolve(&topic.effective_settings);
+        if let Some(unfinished) = topic.restore_source() {
+            if unfinished != source {
+                return failed(format!(
+                    "topic {name} has an unfinished restore of {unfinished} (backup/topic), not of {source}. Repeat that \
+                     restore's command, or delete the topic"
+                ));
+            }
+            return Ok(Self {
+                name,
+                saved,
+                action: Action::Extend { topic, new_settings: Settings::new() },
+                config,
+            });
+        }
+
+        if topic.id == saved.id {
+            return failed(format!(
+                "topic {name} was not deleted since the backup. To get its saved records, restore it under another name \
+                 with --as NAME"
+            ));
+        }
+        check_existing(order, live, name, &topic)?;
+        let contents = read_contents(live, name, &topic, saved.id)?;
+        if contents.iter().any(|partition| partition.restored.records > 0) {
+            return Ok(Self { name, saved, action: Action::Compare(contents), config });
+        }
+        if !order.options.append {
+            return Err(exists(name));
+        }
+
+        let mut new_settings = saved.settings.clone();
+        new_settings.retain(|key, _| !topic.own_settings.contains_key(key));
+        new_settings.insert(RESTORE_SOURCE.to_owned(), source);
+        let mut effective_settings = topic.effective_settings.clone();
+        effective_settings.extend(new_settings.clone());
+        let config = resolve(&effective_settings);
+
+        if config.compacts() && contents.iter().any(|partition| partition.newer.records > 0) {
+            return failed(format!(
+                "topic {name} has newer records, and compaction would replace them by the restored ones. Restore it under \
+                 another name with --as NAME"
+            ));
+        }
+        Ok(Self { name, saved, action: Action::Extend { topic, new_settings }, config })
+    }
+
+    /// Describes what an existing topic keeps although the saved one differs.
+    fn differences(&self, topic: &LiveTopic) -> Vec<String> {
+        let mut kept = Vec::new();
+        if topic.partition_count > self.saved.partition_count() {
+            kept.push(format!(
+                "{} partitions (saved: {})",
+                topic.partition_count,
+                self.saved.partition_count()
+            ));
+        }
+        if usize::try_from(self.saved.replication_factor) != Ok(topic.replication_factor) {
+            let saved = self.saved.replication_factor;
+            kept.push(format!("replication factor {} (saved: {saved})", topic.replication_factor));
+        }
+        for (key, saved) in &self.saved.settings {
+            if let Some(value) = topic.own_settings.get(key).filter(|value| *value != saved) {
+                kept.push(format!("{key}={value} (saved: {saved})"));
+            }
+        }
+        kept.into_iter().map(|difference| format!("topic {} keeps its {difference}.", self.name)).collect()
+    }
+}
+
+fn resolve(effective_settings: &Settings) -> TopicConfig {
+    TopicConfig::resolve(effective_settings, &BrokerConfig::default())
+}
+
+fn read_contents(
+    live: &LiveCluster<'_>,
+    name: &str,
+    topic: &LiveTopic,
+    saved_id: Uuid,
+) -> Result<Vec<ReadBack>> {
+    let producer_id = RestoreProducer::new(saved_id).id();
+    let stage = live.pace.stage("read from the existing topic", 0);
+    let partitions = (0..topic.partition_count).map(|number| (number, ())).collect();
+    live.map_partitions(name, topic.id, partitions, |(), log| {
+        let offsets = log.offsets()?;
+        read_back(log, offsets, producer_id, BTreeSet::new(), &stage)
+    })
+}

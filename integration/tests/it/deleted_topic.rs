@@ -1,0 +1,174 @@
+//! `klamm restore --topic` with one real broker.
+
+use std::fs;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use tempfile::TempDir;
+
+use integration::cluster::client::{Routes, commit, committed};
+use integration::committed::read_all;
+use integration::load::{Identity, Shape, produce};
+use integration::{Klamm, Output, binary, until};
+
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// A broker with tiered storage, and a directory for its backups.
+struct Site {
+    broker: Klamm,
+    routes: Routes,
+    scratch: TempDir,
+}
+
+impl Site {
+    fn new() -> Self {
+        let scratch = tempfile::tempdir().expect("a directory");
+        let bucket = scratch.path().join("bucket");
+        fs::create_dir(&bucket).expect("a directory");
+        let broker = Klamm::spawn(&[
+            &format!("--remote={}", bucket.display()),
+            "--override=offsets.topic.num.partitions=1",
+            "--override=rlmm.config.remote.log.metadata.topic.num.partitions=1",
+            "--override=remote.log.manager.task.interval.ms=200",
+            "--override=log.initial.task.delay.ms=0",
+            "--override=log.retention.check.interval.ms=200",
+        ]);
+        let routes = Routes::new(vec![broker.bootstrap().to_owned()]).with_answer_timeout(PATIENCE);
+        Self { broker, routes, scratch }
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(binary());
+        command.current_dir(self.scratch.path()).env("TMPDIR", self.scratch.path());
+        command.args(line.split(' ')).args(["-b", self.broker.bootstrap()]);
+        command
+    }
+
+    fn attempt(&self, line: &str) -> Output {
+        let done = self.command(line).output().expect("klamm can be started");
+        Output {
+            command: line.to_owned(),
+            code: done.status.code().expect("an exit code"),
+            stdout: String::from_utf8_lossy(&done.stdout).into_owned(),
+            stderr: String::from_utf8_lossy(&done.stderr).into_owned(),
+        }
+    }
+
+    fn run(&self, line: &str) -> Output {
+        self.attempt(line).success()
+    }
+
+    /// Returns the error code for a batch of ten records.
+    fn offer(&self, topic: &str, partition: i32, count: i32) -> Option<i16> {
+        let shape = Shape { topic: topic.to_owned(), partitions: 2, batch_records: 10, value_bytes: 100 };
+        let mut leader = self.routes.clone().leader(topic, partition).ok()?;
+        Some(produce(&mut leader, &shape, partition, Identity { producer: 1, count }).ok()?.0)
+    }
+
+    fn write(&self, topic: &str, partition: i32, count: i32) {
+        until("a write", PATIENCE, || self.offer(topic, partition, count).filter(|code| *code == 0));
+    }
+
+    /// Partitions and values, in the order of their offsets.
+    fn records(&self, topic: &str) -> Vec<(i32, String)> {
+        let records = until("the records", PATIENCE, || read_all(&mut self.routes.clone(), topic));
+        records.into_iter().map(|record| (record.partition, record.value)).collect()
+    }
+
+    fn commit(&self, group: &str, topic: &str, offset: i64) {
+        until("a commit", PATIENCE, || {
+            commit(&mut self.routes.coordinator(group).ok()?, group, topic, offset).ok()?.then_some(())
+        });
+    }
+
+    fn committed(&self, group: &str, topic: &str) -> (i64, String) {
+        until("an offset", PATIENCE, || {
+            committed(&mut self.routes.coordinator(group).ok()?, group, topic).ok()?
+        })
+    }
+}
+
+#[test]
+fn a_tiered_topic_returns_from_the_last_backup_before_its_deletion() {
+    let site = Site::new();
+    let settings = [("remote.storage.enable", "true"), ("segment.ms", "500"), ("local.retention.ms", "1")];
+    site.routes.create_topic("orders", 2, 1, &settings);
+    site.write("orders", 0, 0);
+    site.write("orders", 0, 1);
+    site.write("orders", 1, 2);
+    until("tiered records", PATIENCE, || {
+        site.run("get-offsets --topic orders --time earliest-local")
+            .stdout
+            .contains("orders:0:20")
+            .then_some(())
+    });
+    site.write("orders", 0, 3);
+    let deletion = r#"{"version":1,"partitions":[{"topic":"orders","partition":0,"offset":3}]}"#;
+    fs::write(site.scratch.path().join("deletion"), deletion).expect("a file");
+    site.run("delete-records --offset-json-file deletion");
+    site.commit("billing", "orders", 15);
+    let records = site.records("orders");
+    let description = site.run("configs --describe --topic orders").stdout;
+
+    site.run("backup backups");
+    site.run("topics --delete --topic orders");
+    site.run("backup backups");
+    site.run("restore backups --topic orders --dry-run").contains("37 record(s)");
+    site.run("topics --list").lacks("orders");
+    assert_eq!(site.attempt("restore backups --topic order.").contains("has no topic").code, 1);
+
+    site.run("restore backups --topic orders").contains("They match the backup");
+    assert_eq!(site.records("orders"), records);
+    assert_eq!(site.committed("billing", "orders"), (12, "15".to_owned()));
+    assert_eq!(site.run("configs --describe --topic orders").stdout, description);
+
+    site.run("restore backups --topic orders").contains("is restored already");
+    assert_eq!(site.records("orders"), records);
+}
+
+#[test]
+fn a_killed_restore_continues_behind_the_newer_records() {
+    let site = Site::new();
+    site.routes.create_topic("orders", 2, 1, &[("retention.bytes", "1000")]);
+    site.write("orders", 0, 0);
+    site.write("orders", 1, 1);
+    site.commit("billing", "orders", 4);
+    site.commit("audit", "orders", 4);
+    let saved = site.records("orders");
+    site.run("backup backups");
+
+    site.run("topics --delete --topic orders");
+    site.routes.create_topic("orders", 1, 1, &[]);
+    site.write("orders", 0, 2);
+    site.commit("billing", "orders", 10);
+    let newer = site.records("orders");
+    site.run("backup backups");
+    assert_eq!(
+        site.attempt("restore backups --topic orders").contains("--as NAME").contains("--append").code,
+        1
+    );
+    site.run("restore backups --topic orders --as earlier");
+    assert_eq!(site.records("earlier"), saved);
+
+    // The quota delays the responses, so that the restore is still running when it is killed.
+    let quota = "configs --alter --entity-type clients --entity-name klamm-tools";
+    site.run(&format!("{quota} --add-config producer_byte_rate=1"));
+    let mut restore = site.command("restore backups --topic orders --append");
+    let mut restore = restore.stdout(Stdio::null()).spawn().expect("klamm can be started");
+    until("restored records", PATIENCE, || {
+        site.run("get-offsets --topic orders").stdout.contains("orders:0:20").then_some(())
+    });
+    restore.kill().expect("a running process");
+    restore.wait().expect("an exit status");
+    assert_eq!(site.offer("orders", 0, 3), Some(19), "NOT_ENOUGH_REPLICAS");
+    site.attempt("doctor").contains("has finished: orders");
+    site.run(&format!("{quota} --delete-config producer_byte_rate"));
+
+    let report = site.run("restore backups --topic orders");
+    report.contains("group audit has not read all newer records").contains("is on the retention hold");
+    assert_eq!(site.records("orders"), [newer, saved].concat());
+    assert_eq!(site.committed("billing", "orders").0, 14);
+    assert_eq!(site.committed("audit", "orders").0, -1);
+    site.attempt("doctor").contains("restored records stay: earlier, orders");
+    site.write("orders", 0, 3);
+}
