@@ -10,13 +10,13 @@ use integration::committed::read_all;
 use integration::faults::Condition;
 
 use super::client::{file, insist, klamm};
+use super::deletion::{PRESERVE, Undo};
 use super::life::{Life, ORDERS, compare_transactions, note, within};
 use super::operator::Action;
 use super::setup::{COMBINED, MACHINES};
 
 /// Number of backups that stay.
 const KEPT: usize = 2;
-const PRESERVE: &str = "klamm.log.preserve.ms";
 
 /// Runs a command that must succeed.
 fn expect(line: &str) -> String {
@@ -66,30 +66,23 @@ impl Life {
         records
     }
 
-    /// Deletes the topics after their last backup. The model keeps them.
-    fn delete_by_mistake(&self, cluster: &Cluster) {
-        let (names, bootstrap) =
-            (Vec::from_iter(self.model.topics.keys().map(String::as_str)), self.bootstrap(cluster));
-        note("MistakenDeletion", names.join(", "));
-        insist(&format!("configs --alter --broker-defaults --add-config {PRESERVE}=259200000"), &bootstrap);
-        for name in names.into_iter().chain([ORDERS]) {
-            insist(&format!("topics --delete --if-exists --topic {name}"), &bootstrap);
-        }
-    }
-
     pub fn restore(&mut self, cluster: &mut Cluster, records: u64) {
         let properties = fs::read_to_string(cluster.node(1).properties()).expect("a node's file");
         let may_lack_segments = properties.contains(&format!("{PRESERVE}=5000"));
         let ids = verify_backups(may_lack_segments);
-        if !self.random.one_in(4) {
-            self.delete_by_mistake(cluster);
+        let deletes = !self.random.one_in(4);
+        let adds_bucket = self.setup.tiering && self.random.one_in(2);
+        if deletes {
+            self.delete_by_mistake(
+                cluster,
+                Undo { is_temporary: adds_bucket, may_lack_segments, orders: records },
+            );
         }
         if let [older, _] = &ids[..] {
             fork(older);
         }
         assert_eq!(verify_backups(may_lack_segments), ids);
         let (machines, mut command) = (Vec::from_iter(1..=MACHINES), "restore backups".to_owned());
-        let adds_bucket = self.setup.tiering && self.random.one_in(2);
         if adds_bucket {
             note("RestoreWithBucket", "");
             command = format!("{command} --remote {}", file("bucket"));

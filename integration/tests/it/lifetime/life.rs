@@ -95,6 +95,7 @@ pub fn all_events() -> impl Iterator<Item = String> {
         "RefusedStart",
         "StandIn",
         "MistakenDeletion",
+        "RestoreTopics",
         "ForkedCopy",
         "Restore",
         "RestoreStaticQuorum",

@@ -2,12 +2,14 @@
 //!
 //! A seed chooses a [`setup`] and a number of [`step`]s. In each, the [`operator`] works while faults are active, and then
 //! the cluster must become [`health`]y and agree with the [`model`]. Some steps are a [`mishap`] instead. [`monitoring`]
-//! must tell the truth throughout, and no fault may strand the [`residents`]. A life may end in a [`disaster`].
+//! must tell the truth throughout, and no fault may strand the [`residents`]. A life may end in a [`deletion`] and a
+//! [`disaster`].
 //!
 //! Each life runs in a process of its own, in network, mount and PID namespaces. docs/internals/development.md has the variables.
 
 mod client;
 mod coordinators;
+mod deletion;
 mod disaster;
 mod full_disks;
 mod health;

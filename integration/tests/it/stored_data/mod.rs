@@ -9,6 +9,7 @@ mod format_2;
 mod format_2_crashes;
 mod format_3;
 mod generated;
+mod restored_topics;
 mod schemas;
 
 use std::fs;
