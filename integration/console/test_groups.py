@@ -29,14 +29,18 @@ def test_an_idle_consumer_is_explained(visit, cluster, kind):
     expect(page.locator("section", has_text="Why is a consumer idle?")).to_contain_text(EXPLANATIONS[kind])
 
 
-def test_a_partition_without_a_commit_is_not_hidden_by_the_others(single):
+def test_a_partition_without_a_commit_is_not_hidden_by_the_others(visit, single):
     records = [{"value": "x", "partition": number % 2} for number in range(6)]
     single.seed(topics={"jobs": {"partitions": 2, "records": records}}, groups={"workers": {"jobs": {"0": 3}}})
     with Clients(single) as clients:
         clients.consume("workers", "jobs", "worker-1", enable_auto_commit=False)
-        until(lambda: diagnoses(single, "workers"), lambda found: "stuck_partition" in found)
-        group = single.get("/groups/workers")
-        assert (group["lag"], group["is_lag_partial"]) == (0, True)
+        group = until(lambda: single.get("/groups/workers"), lambda found: found["lag"] == 3)
+        assert not group["is_lag_partial"]
+        page = visit(single)
+        page.goto("/groups?q=workers")
+        assert [row[3] for row in cells(page, "Groups")] == ["1"]
+        press(page, "workers")
+        assert [row[-3:] for row in cells(page, "Offsets")] == [[lag, "worker-1", "127.0.0.1"] for lag in "03"]
 
 
 def test_a_classic_consumer_of_a_misspelled_topic_is_listed_though_it_never_joins(visit, single):

@@ -8,7 +8,9 @@
 
 pub mod addresses;
 pub mod explain;
+pub mod first_fetches;
 pub mod history;
+pub mod positions;
 pub mod problems;
 pub mod refusals;
 mod report;

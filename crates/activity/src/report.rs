@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::positions::{FirstFetch, GroupLag, ReaderId};
 use crate::requests::{RequestFilter, RequestReport};
 use klamm_base::types::{NodeId, Offset, TimestampMs};
 
@@ -15,7 +16,11 @@ pub const QUERY_BYTES_MAX: usize = 64 << 10;
 pub const QUERY_GROUPS_MAX: usize = 200;
 /// Number of places that fit into a query.
 pub const QUERY_PLACES_MAX: usize = 750;
-/// Maximum size of a report in JSON.
+/// Number of readers that fit into a query.
+pub const QUERY_READERS_MAX: usize = 3_000;
+/// Number of first fetches after which a report takes those of no further connection.
+pub const FIRST_FETCHES_MAX: usize = 50_000;
+/// Maximum size of a report in JSON, without its positions and first fetches, of which a part would be wrong.
 pub const REPORT_BYTES_MAX: usize = 1_000_000;
 /// Maximum number of clients in a report.
 pub const CLIENTS_MAX: usize = 1_000;
@@ -37,6 +42,10 @@ pub struct Query {
     pub diagnosis: bool,
     /// Places whose next records are wanted. Needs CLUSTER_ACTION.
     pub places: Vec<Place>,
+    /// Readers whose first fetches are wanted. Needs CLUSTER_ACTION.
+    pub readers: Vec<ReaderId>,
+    /// Groups whose positions are to be updated and reported.
+    pub positions: Vec<String>,
 }
 
 /// The two halves of a topic id, a partition, and an offset.
@@ -56,6 +65,14 @@ pub enum NextRecord {
     Deferred,
 }
 
+/// Where a search has found a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordPlace {
+    pub offset: Offset,
+    /// True if it is not below the last stable offset.
+    pub is_unstable: bool,
+}
+
 /// State and recent history of one node, as far as the user may see it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -69,6 +86,12 @@ pub struct Report {
     pub cluster_problems: Vec<Problem>,
     /// For the first of the wanted places, as many as the node had time for.
     pub next_records: Vec<NextRecord>,
+    /// One for each of `next_records`, from which they are separate as older nodes must be able to parse those.
+    pub record_places: Vec<Option<RecordPlace>>,
+    /// Those of the wanted readers.
+    pub first_fetches: Vec<FirstFetch>,
+    /// The wanted groups that this node coordinates and could read. Needs DESCRIBE on each, and on each of their topics.
+    pub positions: Vec<GroupLag>,
     /// What the probe of tiered storage has found. It is critical if the node must not get tiered replicas.
     pub probe: Option<Problem>,
     /// Age of the oldest record that is not in tiered storage, or 0; `None` if the node leads no partition that is copied there.
@@ -244,6 +267,13 @@ mod tests {
     fn the_longest_places_fit_into_a_query() {
         let places = vec![((u64::MAX, u64::MAX), i32::MAX, i64::MAX); QUERY_PLACES_MAX];
         let json = serde_json::to_vec(&Query { places, ..Query::default() });
+        assert!(json.is_ok_and(|json| json.len() <= QUERY_BYTES_MAX));
+    }
+
+    #[test]
+    fn the_longest_readers_fit_into_a_query() {
+        let readers = vec![ReaderId(u64::MAX); QUERY_READERS_MAX];
+        let json = serde_json::to_vec(&Query { readers, ..Query::default() });
         assert!(json.is_ok_and(|json| json.len() <= QUERY_BYTES_MAX));
     }
 

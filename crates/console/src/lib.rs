@@ -23,7 +23,6 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 
 use klamm_registry_client::Client;
-use pages::group::stalls::Stalls;
 use records::saved::SavedRanges;
 use unsent::Unsent;
 
@@ -72,7 +71,6 @@ pub struct Console {
     external_registry: Option<Arc<Client>>,
     scans: Arc<Semaphore>,
     ranges: SavedRanges,
-    stalls: Stalls,
     unsent: Unsent,
 }
 
@@ -80,14 +78,6 @@ impl Console {
     pub fn new(node: NodeInfo, is_read_only: bool, external_registry: Option<Arc<Client>>) -> Self {
         let scans = Arc::new(Semaphore::new(SCANS_MAX));
         let unsent = Unsent::new(unsent::BYTES_MAX);
-        Self {
-            node,
-            is_read_only,
-            external_registry,
-            scans,
-            ranges: SavedRanges::default(),
-            stalls: Stalls::default(),
-            unsent,
-        }
+        Self { node, is_read_only, external_registry, scans, ranges: SavedRanges::default(), unsent }
     }
 }

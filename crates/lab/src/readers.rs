@@ -15,7 +15,7 @@ use super::condition::groups::Group;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TopicPartition;
 use klamm_client::failure::Failure;
-use klamm_client::groups::share::alter_offsets;
+use klamm_client::groups::share::{alter_offsets, offsets as share_offsets};
 use klamm_client::groups::{self, Committed, Committer};
 use klamm_coordinator::group::any_group::GroupFilter;
 use klamm_coordinator::group::offsets::{CommitOffsets, CommittedPartition, CommittedTopic};
@@ -166,10 +166,12 @@ impl VirtualCluster {
             return Ok(());
         }
         let client = &self.client().await.map_err(Failure::Failed)?;
-        let stored = Group::share_positions(client, group).await?;
+        let stored = share_offsets(client, group).await?;
         let mut positions = BTreeMap::new();
         for (partition, offsets) in self.leader_offsets().await {
-            if topics.contains(&*partition.topic) && stored.get(&partition).is_none_or(|offset| *offset < 0) {
+            if topics.contains(&*partition.topic)
+                && stored.get(&partition).is_none_or(|stored| stored.start < 0)
+            {
                 positions.insert(partition, Committed { offset: offsets.log_end, leader_epoch: None });
             }
         }

@@ -65,6 +65,9 @@ fn lag_and_log_size_are_reported_once_per_partition() {
     ] {
         assert_eq!(values(&cluster, metric, "topic=\"safe\""), [expected], "{metric}");
     }
+    for id in 1..=3 {
+        assert_eq!(values(&cluster, "kafka_broker_info", &format!("id=\"{id}\"")), [1], "{id}");
+    }
 }
 
 #[test]

@@ -302,7 +302,7 @@ metrics! {
     Counter REGISTRY_CONFLICTS_TOTAL = "klamm_schema_registry_write_conflicts_total" [], "Writes that were decided again because _schemas had changed.";
 
     Gauge BROKERS = "kafka_brokers" [], "Brokers that Metadata lists: those that are not fenced.";
-    Gauge BROKER_INFO = "kafka_broker_info" ["id", "address"], "1 for each of these brokers.";
+    Gauge BROKER_INFO = "kafka_broker_info" ["id", "address"], "1 on each of these brokers, for itself.";
     Gauge TOPIC_PARTITIONS = "kafka_topic_partitions" ["topic"], "Partitions of a topic; reported by the leader of the first one.";
     Gauge TOPIC_CURRENT_OFFSET = "kafka_topic_partition_current_offset" ["topic", "partition"], "High watermark of a partition.";
     Gauge TOPIC_OLDEST_OFFSET = "kafka_topic_partition_oldest_offset" ["topic", "partition"], "Log start offset of a partition.";
@@ -313,7 +313,7 @@ metrics! {
     Gauge TOPIC_UNDER_REPLICATED = "kafka_topic_partition_under_replicated_partition" ["topic", "partition"], "1 if a partition has fewer in-sync replicas than replicas.";
     Gauge GROUP_CURRENT_OFFSET = "kafka_consumergroup_current_offset" ["consumergroup", "topic", "partition"], "Committed offset of a group.";
     Gauge GROUP_CURRENT_OFFSET_SUM = "kafka_consumergroup_current_offset_sum" ["consumergroup", "topic"], "Sum of the offsets that a group committed in a topic.";
-    Gauge GROUP_LAG = "kafka_consumergroup_lag" ["consumergroup", "topic", "partition"] also ["kafka_consumergroup_uncommitted_offsets"], "Consumer lag of a group in a partition, in records.";
+    Gauge GROUP_LAG = "kafka_consumergroup_lag" ["consumergroup", "topic", "partition"] also ["kafka_consumergroup_uncommitted_offsets"], "Offsets from the next record that a group can read to the end, in each partition that it is assigned or has committed.";
     Gauge GROUP_LAG_SUM = "kafka_consumergroup_lag_sum" ["consumergroup", "topic"], "Consumer lag of a group in a topic, in records.";
     Gauge GROUP_LAG_MS = "kafka_consumer_lag_millis" ["consumergroup", "topic", "partition"], "Age of the next record that a group reads, in milliseconds, by the record's timestamp; 0 if it has read all records.";
     Gauge GROUP_MEMBERS = "kafka_consumergroup_members" ["consumergroup"], "Members of a group.";

@@ -9,8 +9,9 @@ use serde::Serialize;
 use super::clients;
 use super::overview::RECENT_MS;
 use crate::error::Result;
-use crate::query::groups::{self, Commits, Group, Logs, Position, total_lag};
+use crate::query::groups::{self, Group, Logs, total_lag};
 use crate::query::nodes::{self, Refused};
+use crate::query::positions::Positions;
 use crate::ui::chart::sparkline;
 use crate::ui::format::{clipped, number, optional, some};
 use crate::ui::layout::Section;
@@ -28,9 +29,11 @@ const REFUSALS_SHOWN: usize = 5;
 pub(super) struct Row {
     #[serde(flatten)]
     group: Group,
+    /// `None` if the coordinator runs Apache Kafka or an older klamm.
+    member_count: Option<usize>,
     topics: BTreeSet<String>,
     lag: Option<i64>,
-    /// True if partitions with records are left out, as they have no commit.
+    /// True if partitions with records are left out, as they are neither assigned nor committed.
     is_lag_partial: bool,
     /// Time and lag.
     lag_history: Vec<(TimestampMs, i64)>,
@@ -39,11 +42,11 @@ pub(super) struct Row {
 }
 
 impl Row {
-    pub(super) fn new(group: Group, commits: &HashMap<String, Commits>, logs: &Logs) -> Self {
-        let commits = commits.get(&group.id).into_iter().flatten();
-        let positions: Vec<_> = commits.map(|(key, commit)| Position::new(key, Some(commit), logs)).collect();
+    pub(super) fn new(group: Group, all: &Positions, logs: &Logs) -> Self {
+        let positions = all.of_group(&group.id, logs);
         let lag = total_lag(&positions);
         Self {
+            member_count: all.member_count(&group.id),
             group,
             is_lag_partial: logs.is_lag_partial(&positions),
             topics: positions.into_iter().map(|position| position.topic).collect(),
@@ -89,10 +92,9 @@ struct List {
 }
 
 async fn measure(visit: &Visit, groups: &[Group]) -> Vec<Row> {
-    let commits = groups::commits(visit, groups).await;
-    let logs =
-        Logs::of(visit, commits.values().flat_map(Commits::keys).map(|key| &*key.topic).collect()).await;
-    groups.iter().map(|group| Row::new(group.clone(), &commits, &logs)).collect()
+    let positions = Positions::of(visit, groups).await;
+    let logs = Logs::of(visit, positions.topics()).await;
+    groups.iter().map(|group| Row::new(group.clone(), &positions, &logs)).collect()
 }
 
 pub(crate) async fn list(visit: &Visit) -> Result<Response> {
@@ -107,15 +109,18 @@ pub(crate) async fn list(visit: &Visit) -> Result<Response> {
     let kind = visit.form.choice("type", &kinds.map(|(kind, _)| kind))?;
     let mut groups = groups::list(visit).await;
     groups.retain(|group| (kind.is_empty() || group.kind == kind) && ui::passes_filter(visit, &[&group.id]));
-    let sort = Sort::parse(visit, &["id", "type", "state", "", "coordinator", "lag"])?;
-    let measured_rows = if sort.key == "lag" { groups.len() } else { 0 };
-    let lags = measure(visit, &groups[..measured_rows]).await.into_iter().map(|row| (row.group.id, row.lag));
-    let lags: HashMap<_, _> = lags.collect();
+    let sort = Sort::parse(visit, &["id", "type", "state", "members", "", "coordinator", "lag"])?;
+    let measured_rows = if matches!(sort.key, "members" | "lag") { groups.len() } else { 0 };
+    let measured = measure(visit, &groups[..measured_rows]).await;
+    let measured: HashMap<&str, &Row> = measured.iter().map(|row| (row.group.id.as_str(), row)).collect();
+    let member_count = |group: &Group| measured.get(group.id.as_str()).and_then(|row| row.member_count);
+    let lag = |group: &Group| measured.get(group.id.as_str()).and_then(|row| row.lag);
     sort.apply(&mut groups, |one, other| match sort.key {
         "type" => one.kind.cmp(&other.kind),
         "state" => one.state.cmp(&other.state),
         "coordinator" => one.coordinator.cmp(&other.coordinator),
-        "lag" => lags.get(&one.id).cmp(&lags.get(&other.id)),
+        "members" => member_count(one).cmp(&member_count(other)),
+        "lag" => lag(one).cmp(&lag(other)),
         _ => one.id.cmp(&other.id),
     });
     let paging = Paging::cut(visit, &mut groups)?;
@@ -170,24 +175,30 @@ pub(super) fn state_badge(state: &str) -> Markup {
 pub(super) fn lag_text(lag: Option<i64>, is_partial: bool) -> Markup {
     html! {
         (optional(lag, number))
-        @if is_partial && lag.is_some() { " " span.badge.warning title="Partitions without a committed offset are not counted" { "partial" } }
+        @if is_partial && lag.is_some() { " " span.badge.warning title="Partitions that are neither assigned nor committed are not counted" { "partial" } }
     }
 }
 
 pub(super) fn table(rows: &[Row], sort: Option<Sort<'_>>) -> Markup {
     let rows = html! {
-        @for Row { group, topics, lag, is_lag_partial, lag_history, lag_gaps } in rows {
+        @for Row { group, member_count, topics, lag, is_lag_partial, lag_history, lag_gaps } in rows {
             tr {
                 td.name { (ui::group_link(&group.id)) }
                 td { (group.kind) @if !group.consumes() { " (" (clipped(&group.protocol_type, 30)) ")" } }
                 td { (state_badge(&group.state)) }
+                td.number { (optional(*member_count, number)) }
                 td.name { (some(topics, 2)) }
                 td.number { (group.coordinator) }
                 td.number { (sparkline(&lag_points(lag_history, lag_gaps))) (lag_text(*lag, *is_lag_partial)) }
             }
         }
     };
-    ui::sorted_table("Groups", &["Id", "Type", "State", "Topics", "#Coordinator", "#Lag"], sort, &rows)
+    ui::sorted_table(
+        "Groups",
+        &["Id", "Type", "State", "#Members", "Topics", "#Coordinator", "#Lag"],
+        sort,
+        &rows,
+    )
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use super::nodes::ask_each;
 use super::topics::{self, Topic};
 use crate::session::OffsetsTopic;
 use crate::visit::Visit;
+use klamm_activity::positions::{LogRange, PartitionLag};
 use klamm_base::types::{NodeId, Offset, TopicPartition};
 use klamm_client::cluster::Coordinator;
 use klamm_client::failure::Failure;
@@ -155,30 +156,48 @@ pub(crate) struct Position {
     pub(crate) committed_offset: Option<Offset>,
     pub(crate) start_offset: Option<Offset>,
     pub(crate) end_offset: Option<Offset>,
-    /// `None` without a commit, or if the end is unknown.
     pub(crate) lag: Option<i64>,
+    /// Time for which a member has left the next record unprocessed.
+    pub(crate) waited_ms: Option<i64>,
+    /// `None` if the coordinator has no table of positions.
+    #[serde(skip)]
+    pub(crate) row: Option<PartitionLag>,
 }
 
 impl Position {
-    pub(crate) fn new(key: &TopicPartition, commit: Option<&Commit>, topics: &Logs) -> Self {
-        let (start_offset, end_offset) = topics.offsets(key);
-        let lag = commit.zip(start_offset).zip(end_offset).map(|((commit, start), end)| {
-            commit.share_lag.unwrap_or_else(|| end.saturating_sub(commit.offset.max(start)).max(0))
-        });
-        let committed_offset = commit.map(|commit| commit.offset);
+    pub(crate) fn from_table(topic: &str, row: &PartitionLag, logs: &Logs) -> Self {
         Self {
-            topic: key.topic.to_string(),
-            partition: key.partition,
-            committed_offset,
-            start_offset,
-            end_offset,
-            lag,
+            topic: topic.to_owned(),
+            partition: row.partition,
+            committed_offset: row.committed,
+            start_offset: logs.offsets(topic, row.partition).0,
+            end_offset: row.end,
+            lag: row.lag,
+            waited_ms: row.waited_ms,
+            row: Some(*row),
         }
     }
 
-    /// The lag or, without a commit, all offsets of the log.
-    pub(crate) fn waiting(&self) -> i64 {
-        self.lag.or_else(|| Some(self.end_offset? - self.start_offset?)).unwrap_or(0)
+    /// From what Kafka's APIs tell. Without a commit it has no lag.
+    pub(crate) fn new(key: &TopicPartition, commit: Option<&Commit>, logs: &Logs) -> Self {
+        let (start_offset, end_offset) = logs.offsets(&key.topic, key.partition);
+        let log = start_offset.zip(end_offset).map(|(start, end)| LogRange { start, end });
+        let lag = commit
+            .zip(log)
+            .map(|(commit, log)| commit.share_lag.unwrap_or_else(|| log.offsets_from(commit.offset)));
+        Self {
+            topic: key.topic.to_string(),
+            partition: key.partition,
+            committed_offset: commit.map(|commit| commit.offset),
+            start_offset,
+            end_offset,
+            lag,
+            ..Self::default()
+        }
+    }
+
+    fn counts_as_lag(&self) -> bool {
+        self.committed_offset.is_some() || self.row.is_some()
     }
 
     pub(crate) fn key(&self) -> TopicPartition {
@@ -186,12 +205,11 @@ impl Position {
     }
 }
 
-/// Sum over the partitions with a commit; `None` if there is none, or if the lag of one is unknown.
+/// Sum over the partitions in which the group has a position; `None` if there is none, or if the lag of one is unknown.
 pub(crate) fn total_lag<'a>(positions: impl IntoIterator<Item = &'a Position>) -> Option<i64> {
-    let mut committed =
-        positions.into_iter().filter(|position| position.committed_offset.is_some()).peekable();
-    committed.peek()?;
-    committed.map(|position| position.lag).sum()
+    let mut counted = positions.into_iter().filter(|position| position.counts_as_lag()).peekable();
+    counted.peek()?;
+    counted.map(|position| position.lag).sum()
 }
 
 /// Topics with their offsets, sorted by name.
@@ -210,20 +228,19 @@ impl Logs {
         self.0.get(self.0.binary_search_by(|topic| topic.name.as_str().cmp(name)).ok()?)
     }
 
-    /// True if the topics of these positions have records in a partition without a commit, which [`total_lag`] leaves out.
+    /// True if the topics of these positions have records in a partition that [`total_lag`] leaves out.
     pub(crate) fn is_lag_partial(&self, positions: &[Position]) -> bool {
         positions.chunk_by(|one, other| one.topic == other.topic).any(|positions| {
-            let committed = positions.iter().filter(|position| position.committed_offset.is_some());
-            let committed: BTreeSet<_> = committed.map(|position| position.partition).collect();
+            let counted = positions.iter().filter(|position| position.counts_as_lag());
+            let counted: BTreeSet<_> = counted.map(|position| position.partition).collect();
             let mut all = self.topic(&positions[0].topic).into_iter().flat_map(|topic| &topic.partitions);
-            all.any(|one| one.records() > Some(0) && !committed.contains(&one.partition))
+            all.any(|one| one.records() > Some(0) && !counted.contains(&one.partition))
         })
     }
 
-    fn offsets(&self, key: &TopicPartition) -> (Option<Offset>, Option<Offset>) {
-        let partition = self
-            .topic(&key.topic)
-            .and_then(|topic| topic.partitions.get(usize::try_from(key.partition).ok()?));
+    fn offsets(&self, topic: &str, partition: i32) -> (Option<Offset>, Option<Offset>) {
+        let partition =
+            self.topic(topic).and_then(|topic| topic.partitions.get(usize::try_from(partition).ok()?));
         partition.map_or((None, None), |partition| (partition.start_offset, partition.end_offset))
     }
 }
@@ -256,6 +273,11 @@ impl Member {
             host: host.trim_start_matches('/').to_owned(),
             assignment,
         }
+    }
+
+    pub(crate) fn is_assigned(&self, position: &Position) -> bool {
+        let partitions = self.assignment.get(&position.topic);
+        partitions.is_some_and(|partitions| partitions.binary_search(&position.partition).is_ok())
     }
 
     pub(crate) fn partitions(&self) -> impl Iterator<Item = TopicPartition> {

@@ -2,5 +2,6 @@
 
 pub(crate) mod groups;
 pub(crate) mod nodes;
+pub(crate) mod positions;
 pub(crate) mod topics;
 pub(crate) mod transactions;

@@ -15,12 +15,14 @@
 //! - `persistence`: writing and loading records, and the view from which a core is loaded;
 //! - [`offsets`]: committed offsets, their retention and deletion;
 //! - [`transactions`]: offsets committed in a transaction;
+//! - [`claims`]: assigned and committed partitions, for the lag;
 //! - [`counts`]: number of groups for metrics;
 //! - [`timeline`]: recent steps of rebalances, with their causes;
 //! - [`group_record`]: record formats;
 //! - `scripts/`: golden scripts, one per scenario, with commands and their answers on virtual time.
 
 pub mod any_group;
+pub mod claims;
 pub mod classic;
 pub mod cluster;
 pub mod consumer;

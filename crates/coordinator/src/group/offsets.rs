@@ -12,7 +12,7 @@ use super::group_record::Record;
 use super::transactions::OffsetKey;
 use crate::Decision;
 use klamm_base::error::ErrorCode;
-use klamm_base::types::{LeaderEpoch, Offset, TimestampMs};
+use klamm_base::types::{LeaderEpoch, Offset, TimestampMs, TopicIdPartition};
 
 /// OffsetCommit request, for partitions that exist.
 #[derive(Clone, Debug)]
@@ -177,6 +177,20 @@ impl Offsets {
     /// Returns the committed offset of a partition.
     pub fn get(&self, group_id: &str, topic: &str, partition: i32) -> Option<&CommittedOffset> {
         self.by_group.get(group_id)?.get(topic)?.get(&partition)
+    }
+
+    /// Returns a group's offsets in the topics that exist now. A negative offset is none, as for a consumer.
+    pub(super) fn current(&self, group_id: &str, id_of: TopicIds<'_>) -> Vec<(TopicIdPartition, Offset)> {
+        let mut current = Vec::new();
+        for (topic, offsets) in self.by_group.get(group_id).into_iter().flatten() {
+            let Some(topic_id) = id_of(topic) else { continue };
+            for (partition, committed) in offsets {
+                if committed.offset >= 0 && is_of_topic(committed, Some(topic_id)) {
+                    current.push((TopicIdPartition { topic_id, partition: *partition }, committed.offset));
+                }
+            }
+        }
+        current
     }
 
     pub(super) fn put(

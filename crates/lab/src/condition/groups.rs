@@ -1,9 +1,8 @@
 //! Groups of all four types, as far as conditions and events need them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use klamm_base::error::ErrorCode;
-use klamm_base::types::{Offset, TopicPartition};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
 use klamm_client::groups;
@@ -94,33 +93,5 @@ impl Group {
     /// True while the assignment may lack topics that the members subscribe to.
     pub(super) fn is_rebalancing(&self) -> bool {
         self.kind == Kind::Consumer && !["Stable", "Empty", "Reconciling", "Dead"].contains(&&*self.state)
-    }
-
-    /// Returns the group's first unprocessed offset in each partition.
-    pub(super) async fn positions(
-        &self,
-        cluster: &Cluster,
-        id: &str,
-    ) -> Result<BTreeMap<TopicPartition, Offset>, Failure> {
-        if self.kind != Kind::Share {
-            let committed = groups::committed(cluster, id).await?;
-            return Ok(committed
-                .into_iter()
-                .map(|(partition, committed)| (partition, committed.offset))
-                .collect());
-        }
-        Self::share_positions(cluster, id).await
-    }
-
-    /// [`Self::positions`] of a share group. A position that is not stored is missing or negative.
-    pub(crate) async fn share_positions(
-        cluster: &Cluster,
-        id: &str,
-    ) -> Result<BTreeMap<TopicPartition, Offset>, Failure> {
-        let offsets = groups::share::offsets(cluster, id).await?.into_iter();
-        // The stored start offset trails the latest acknowledgements, but the lag includes them.
-        Ok(offsets
-            .map(|(partition, found)| (partition, if found.lag == 0 { Offset::MAX } else { found.start }))
-            .collect())
     }
 }

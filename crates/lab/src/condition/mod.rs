@@ -10,6 +10,7 @@
 //! ```
 
 pub(super) mod groups;
+pub(super) mod lag;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -150,7 +151,7 @@ impl Condition {
                 Ok((found < *count).then(|| format!("topic {topic} has {found} records")))
             }
             Self::ExactRecords { topic, count } => exact_records(cluster, topic, *count).await,
-            Self::NoLag { group } => lag(cluster, group).await,
+            Self::NoLag { group } => lag::describe(cluster, group).await,
             Self::Members { group, count } => {
                 let found = Group::find(cluster, group).await?.members.len();
                 Ok((found != *count).then(|| format!("group {group} has {found} members")))
@@ -204,41 +205,6 @@ async fn exact_records(cluster: &Arc<Cluster>, topic: &str, count: usize) -> Res
         }
     }
     Ok((found != count).then(|| format!("topic {topic} has {found} records")))
-}
-
-/// Describes the group's lag in the topics that it consumes or has offsets for; `None` if there is none.
-async fn lag(cluster: &Arc<Cluster>, group: &str) -> Result<Option<String>, Failure> {
-    let found = Group::find(cluster, group).await?;
-    if found.is_rebalancing() {
-        return Ok(Some(format!("group {group} is rebalancing")));
-    }
-    if found.state == "NotReady" {
-        return Ok(Some(format!(
-            "group {group} is not ready: topics of its topology are missing or invalid"
-        )));
-    }
-    let positions = found.positions(cluster, group).await?;
-    let mut topics = found.topics;
-    topics.extend(positions.keys().map(|partition| partition.topic.to_string()));
-    if topics.is_empty() {
-        return Ok(Some(format!("group {group} has no committed offsets")));
-    }
-    let mut lags = Vec::new();
-    for topic in topics {
-        for extent in partitions(cluster, &topic).await?.unwrap_or_default() {
-            // Without a committed offset, the whole partition is lag.
-            let start = positions.get(&extent.partition).map_or(extent.start, |next| extent.start.max(*next));
-            let rest = Extent { start, ..extent };
-            // Transaction markers and aborted records do not count as lag, but an open transaction does.
-            if start < rest.end
-                && (rest.stable < rest.end || Reader::new(cluster, &rest).next().await?.is_some())
-            {
-                lags.push(format!("{} in {topic}-{}", rest.end - start, rest.partition.partition));
-            }
-        }
-    }
-    lags.sort();
-    Ok((!lags.is_empty()).then(|| format!("group {group} lags by {}", lags.join(", "))))
 }
 
 #[cfg(test)]

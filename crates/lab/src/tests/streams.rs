@@ -7,8 +7,10 @@ use std::time::Duration;
 use crate::Lab;
 use crate::clock::ClockChange;
 use crate::cluster::{Plan, VirtualCluster};
-use crate::condition::Condition;
+use crate::condition::{Condition, lag};
+use klamm_activity::Query;
 use klamm_base::types::TopicPartition;
+use klamm_client::admin::nodes::activity;
 use klamm_client::cluster::Coordinator;
 use klamm_client::failure::check;
 use klamm_client::groups::{self, Committed, Committer};
@@ -118,6 +120,45 @@ async fn conditions_and_events_see_members_state_and_lag() {
     groups::commit(client, "app", &Committer::without_member(), &offsets).await.expect("a commit");
     for condition in ["group app has 0 members", "group app is empty", "group app has no lag"] {
         assert_eq!(holds(&cluster, condition).await, Ok(()));
+    }
+    assert!(lab.delete(&cluster.name).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_task_is_stuck_only_while_it_does_not_commit() {
+    let (lab, cluster) = start().await;
+    let client = &cluster.client().await.expect("a client");
+    let records = vec![Record { partition: Some(1), ..Record::default() }; 10];
+    write::produce(client, "in", records, cluster.now().1, klamm_base::testing::PATIENCE)
+        .await
+        .expect("records");
+    join(&cluster, "a", "in").await;
+    let described = groups::describe_streams(client, "app").await.expect("the group");
+    let member = Committer {
+        member_id: "a".to_owned(),
+        generation: described.members[0].member_epoch,
+        instance_id: None,
+    };
+
+    let steps = [(1, 0), (2, 0), (3, 0), (3, 9), (3, 18), (4, 0)];
+    for (offset, waited_minutes) in steps {
+        forward(&cluster, "9m").await;
+        let partition = TopicPartition { topic: "in".into(), partition: 1 };
+        let offsets = BTreeMap::from([(partition, Committed { offset, leader_epoch: None })]);
+        groups::commit(client, "app", &member, &offsets).await.expect("a commit");
+
+        // On a busy machine a search may run out of time.
+        let row = crate::poll(|| async {
+            let table = lag::table(client, "app").await.map_err(|failure| failure.to_string())?;
+            Some(table.topics[0].partitions[1]).filter(|row| row.waited_ms.is_some()).ok_or_else(String::new)
+        });
+        let row = row.await.expect("a waiting record");
+        assert_eq!((row.lag, row.waited_ms), (Some(10 - offset), Some(waited_minutes * 60_000)));
+
+        let report = activity(client, 1, &Query::default()).await.expect("a response").expect("a report");
+        let is_named =
+            report.problems.iter().any(|problem| problem.cause.contains("app at offset 3 of in-1"));
+        assert_eq!(is_named, waited_minutes > 10);
     }
     assert!(lab.delete(&cluster.name).await);
 }

@@ -4,12 +4,10 @@ use tokio::time::timeout;
 
 use super::count;
 use crate::node::BrokerHandles;
-use crate::node::lag::{self, COORDINATOR_TIMEOUT, Committed, Lag, Survey};
+use crate::node::lag::{self, COORDINATOR_TIMEOUT, Effort, Survey};
+use klamm_activity::positions::TopicLag;
 use klamm_base::metrics::{Sheet, table};
-use klamm_base::types::TopicIdPartition;
 use klamm_coordinator::group::counts::GroupCounts;
-use klamm_coordinator::group::offsets::{FetchedPartition, FetchedTopic};
-use klamm_metadata::Image;
 
 /// Responses of the coordinators on this broker.
 pub(super) struct Groups {
@@ -20,26 +18,23 @@ pub(super) struct Groups {
 
 /// Asks the coordinators.
 pub(super) async fn ask(broker: &BrokerHandles) -> Groups {
-    let (survey, counts) =
-        tokio::join!(lag::survey(broker), timeout(COORDINATOR_TIMEOUT, broker.groups.counts()));
+    let (survey, counts) = tokio::join!(
+        lag::survey(broker, Effort::Scrape),
+        timeout(COORDINATOR_TIMEOUT, broker.groups.counts())
+    );
     Groups { counts: counts.ok().filter(|_| survey.lists_all_groups()), survey }
 }
 
 impl Groups {
     /// Reports the groups by state, and of each group its members, committed offsets and lag.
-    pub(super) fn put_on(&self, sheet: &Sheet, broker: &BrokerHandles, image: &Image) {
+    pub(super) fn put_on(&self, sheet: &Sheet, broker: &BrokerHandles) {
         self.put_counts(sheet);
         for group in &self.survey.listed {
             sheet.put(&table::GROUP_MEMBERS, &[&group.group_id], count(group.members));
         }
-        for Committed { group_id, topics, .. } in &self.survey.committed {
-            for topic in topics {
-                let Some(known) = image.topics.get(&topic.topic) else { continue };
-                let behind = |committed: &FetchedPartition| {
-                    let of = TopicIdPartition { topic_id: known.id, partition: committed.partition };
-                    lag::of(broker, group_id, of)
-                };
-                put_topic(sheet, group_id, topic, behind);
+        for group in self.survey.groups(broker) {
+            for topic in &group.topics {
+                put_topic(sheet, &group.group, topic);
             }
         }
     }
@@ -97,30 +92,27 @@ impl Groups {
     }
 }
 
-/// Reports the committed offsets of a group in a topic. Sums are reported only if all their parts are known.
-fn put_topic(
-    sheet: &Sheet,
-    group_id: &str,
-    topic: &FetchedTopic,
-    behind: impl Fn(&FetchedPartition) -> Option<Lag>,
-) {
-    let (mut offsets, mut lags) = (0, Some(0));
-    for committed in &topic.partitions {
-        let number = committed.partition.to_string();
+/// Reports the committed offsets and the lag of a group in a topic. Sums are reported only if all their parts are known.
+fn put_topic(sheet: &Sheet, group_id: &str, topic: &TopicLag) {
+    for row in &topic.partitions {
+        let number = row.partition.to_string();
         let labels = [group_id, &topic.topic, &number];
-        let behind = behind(committed);
-        sheet.put(&table::GROUP_CURRENT_OFFSET, &labels, committed.offset);
-        if let Some(Lag { records, ms }) = &behind {
-            sheet.put(&table::GROUP_LAG, &labels, *records);
-            if let Some(ms) = ms {
-                sheet.put(&table::GROUP_LAG_MS, &labels, *ms);
-            }
+        if let Some(offset) = row.committed {
+            sheet.put(&table::GROUP_CURRENT_OFFSET, &labels, offset);
         }
-        offsets += committed.offset;
-        lags = lags.zip(behind).map(|(all, behind)| all + behind.records);
+        if let Some(lag) = row.lag {
+            sheet.put(&table::GROUP_LAG, &labels, lag);
+        }
+        if let Some(age_ms) = row.age_ms {
+            sheet.put(&table::GROUP_LAG_MS, &labels, age_ms);
+        }
     }
-    sheet.put(&table::GROUP_CURRENT_OFFSET_SUM, &[group_id, &topic.topic], offsets);
-    if let Some(lags) = lags {
-        sheet.put(&table::GROUP_LAG_SUM, &[group_id, &topic.topic], lags);
+
+    let labels = [group_id, &topic.topic];
+    if let Some(sum) = topic.partitions.iter().filter_map(|row| row.committed).reduce(i64::saturating_add) {
+        sheet.put(&table::GROUP_CURRENT_OFFSET_SUM, &labels, sum);
+    }
+    if let Some(lag) = topic.lag() {
+        sheet.put(&table::GROUP_LAG_SUM, &labels, lag);
     }
 }

@@ -19,6 +19,7 @@ use klamm_activity::problems::Kind;
 use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
 use klamm_base::metrics::{Sheet, table};
 use klamm_base::platform;
+use klamm_base::types::NodeId;
 use klamm_log::{LogManager, Reason};
 use klamm_metadata::{Image, Metadata, Status};
 use klamm_quorum::RoleName;
@@ -53,7 +54,7 @@ fn write(exporter: &Exporter, collected: &Collected) -> String {
     broker.metrics.run_upkeep();
     put_process(&sheet, collected.idle);
     put_broker(&sheet, exporter);
-    put_cluster(&sheet, &image);
+    put_cluster(&sheet, &image, broker.node_id);
     put_quorum(&sheet, &broker.metadata);
     put_metadata(&sheet, &broker.metadata.status());
     put_problems(&sheet, broker);
@@ -74,7 +75,7 @@ fn write(exporter: &Exporter, collected: &Collected) -> String {
     }
     put_quotas(&sheet, &broker.quotas, now_ms);
     put_coordinators(broker, &sheet, now_ms);
-    collected.groups.put_on(&sheet, broker, &image);
+    collected.groups.put_on(&sheet, broker);
     if let Some(transactions) = &collected.transactions {
         transactions.put_on(&sheet);
     }
@@ -171,7 +172,7 @@ fn put_quotas(sheet: &Sheet, quotas: &Quotas, now_ms: MonotonicMs) {
     }
 }
 
-fn put_cluster(sheet: &Sheet, image: &Image) {
+fn put_cluster(sheet: &Sheet, image: &Image, node_id: NodeId) {
     let unfenced = || image.brokers.values().filter(|broker| !broker.fenced);
     let active = unfenced().count();
     let all = || image.topics.iter().flat_map(|topic| topic.partitions().map(|(_, partition)| partition));
@@ -188,7 +189,8 @@ fn put_cluster(sheet: &Sheet, image: &Image) {
     ] {
         sheet.put(metric, &[], count(value));
     }
-    for broker in unfenced() {
+    // Each broker reports only itself, so that the cluster has one series for each, as with kafka_exporter.
+    if let Some(broker) = unfenced().find(|broker| broker.id == node_id) {
         let address = broker
             .endpoints
             .first()

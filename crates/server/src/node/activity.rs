@@ -14,6 +14,7 @@ use super::request_log::RequestLog;
 use klamm_activity::Client;
 use klamm_activity::addresses::Addresses;
 use klamm_activity::explain::Explanation;
+use klamm_activity::first_fetches::{ClosedFetches, ConnectionFetches};
 use klamm_activity::history::History;
 use klamm_activity::problems::Finding;
 use klamm_activity::refusals::{Entry, Refusals, Refused};
@@ -23,6 +24,9 @@ use klamm_base::types::TimestampMs;
 pub(crate) trait OpenClient: Send + Sync {
     /// `None` for a connection of the cluster itself, and for one that has not logged in or sent a request yet.
     fn describe(&self, broker: &BrokerHandles) -> Option<Client>;
+
+    /// Empty until a consumer fetches.
+    fn first_fetches(&self) -> &Mutex<Option<ConnectionFetches>>;
 }
 
 pub struct Activity {
@@ -35,6 +39,7 @@ pub struct Activity {
     /// Stays empty unless the node samples.
     pub history: Mutex<History>,
     pub(super) lags: GroupLags,
+    pub(super) closed_fetches: Mutex<ClosedFetches>,
     pub(super) progress: OnceLock<Weak<Progress>>,
     /// Set while other brokers are [unreachable](super::cluster::reachability).
     pub(super) unreachable: Mutex<Option<Finding>>,
@@ -50,7 +55,10 @@ pub(crate) struct Listed<'a>(&'a Activity, u64);
 
 impl Drop for Listed<'_> {
     fn drop(&mut self) {
-        self.0.connections.lock().remove(&self.1);
+        let connection = self.0.connections.lock().remove(&self.1);
+        if let Some(fetches) = connection.and_then(|connection| connection.first_fetches().lock().take()) {
+            self.0.closed_fetches.lock().add(fetches);
+        }
     }
 }
 
@@ -64,6 +72,7 @@ impl Activity {
             outdated: Mutex::default(),
             history: Mutex::default(),
             lags: GroupLags::default(),
+            closed_fetches: Mutex::default(),
             progress: OnceLock::new(),
             unreachable: Mutex::default(),
             voters: Mutex::default(),

@@ -7,16 +7,15 @@ use futures_util::future::join_all;
 
 use super::{BrokerHandles, resolve};
 use klamm_base::error::{ApiError, ErrorCode};
-use klamm_base::types::{NodeId, Offset, TopicPartition};
+use klamm_base::types::{NodeId, Offset, TimestampMs, TopicPartition};
 use klamm_client::Peer;
+use klamm_client::offsets::LATEST;
 use klamm_client::partition::{listed_offsets, offset_at, offsets_request};
 use klamm_log::{Isolation, OffsetQuery};
 use klamm_metadata::Image;
 
 /// Versions between brokers. Since version 5 all error codes are allowed.
 const VERSIONS: std::ops::RangeInclusive<i16> = 5..=11;
-/// Timestamp that stands for the end.
-const LATEST: i64 = -1;
 
 /// End offset of each partition, as consumers see it.
 pub(crate) type EndOffsets = BTreeMap<TopicPartition, Result<Offset, ErrorCode>>;
@@ -46,7 +45,7 @@ pub(crate) async fn end_offsets(
     }
     let asked = by_leader.into_iter().map(|(leader, partitions)| {
         let peer = broker.offset_peers.to(&image, leader);
-        ask(peer, leader, partitions, timeout_ms)
+        ask_leader(peer, leader, partitions, LATEST, timeout_ms)
     });
     ends.extend(join_all(asked).await.into_iter().flatten());
     ends
@@ -59,15 +58,18 @@ fn own_end(broker: &BrokerHandles, image: &Image, of: &TopicPartition) -> Result
     found.map(|found| found.offset).ok_or(ErrorCode::OffsetNotAvailable)
 }
 
-async fn ask(
+/// Asks another broker for the offsets at a timestamp, which may stand for the start or the end.
+pub(super) async fn ask_leader(
     peer: Option<Arc<Peer>>,
     leader: NodeId,
     partitions: Vec<TopicPartition>,
+    timestamp: TimestampMs,
     timeout_ms: i64,
 ) -> EndOffsets {
     let failed = |code: ErrorCode| partitions.iter().map(|of| (of.clone(), Err(code))).collect();
     let Some(peer) = peer else { return failed(ErrorCode::LeaderNotAvailable) };
-    let request = offsets_request(partitions.iter().map(|of| (&*of.topic, offset_at(of.partition, LATEST))));
+    let request =
+        offsets_request(partitions.iter().map(|of| (&*of.topic, offset_at(of.partition, timestamp))));
     let answered = match peer.call(request, VERSIONS, timeout_ms).await {
         Ok(answered) => answered.response,
         Err(error) => {

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use super::cluster::{listener_names, vote};
 use super::{BrokerHandles, lag};
 use klamm_activity::Problem;
+use klamm_activity::positions::{STUCK_PROBLEM_MS, TopicLag};
 use klamm_activity::problems::{Finding, Kind, Names, Partitions, Replication};
 use klamm_activity::text::{self, sentence};
 use klamm_base::platform;
@@ -210,24 +211,23 @@ pub(crate) fn of_node(broker: &BrokerHandles, sees: Sees<'_>) -> Vec<Finding> {
 
 /// Names one partition of each group.
 fn stuck_groups(broker: &BrokerHandles, sees: Sees<'_>) -> Option<Finding> {
-    let image = broker.metadata.image();
-    let (mut names, mut last) = (Names::default(), None);
-    for ((group, of), offset) in lag::stuck(broker) {
-        let Some(topic) = image.topics.by_id(of.topic_id) else { continue };
-        if last.as_ref() != Some(&group)
-            && sees(ResourceType::Group, &group)
-            && sees(ResourceType::Topic, &topic.name)
-        {
-            names.add(format_args!(
-                "{} at offset {offset} of {}-{}",
-                text::name(&group),
-                topic.name,
-                of.partition
-            ));
-            last = Some(group);
+    let mut names = Names::default();
+    for group in lag::stuck_groups(broker) {
+        if !sees(ResourceType::Group, &group.group) {
+            continue;
+        }
+        for TopicLag { topic, partitions } in &group.topics {
+            if let Some(stuck) = partitions.iter().find(|one| one.is_stuck(STUCK_PROBLEM_MS))
+                && sees(ResourceType::Topic, topic)
+            {
+                let group_id = text::name(&group.group);
+                names.add(format_args!("{group_id} at offset {} of {topic}-{}", stuck.next, stuck.partition));
+                break;
+            }
         }
     }
-    let minutes = lag::STUCK_MS / 60_000;
+
+    let minutes = STUCK_PROBLEM_MS / 60_000;
     (!names.is_empty()).then(|| {
         Kind::StuckGroup.found(
             format!("Groups with members have not advanced for {minutes} minutes, though records wait: {names}."),

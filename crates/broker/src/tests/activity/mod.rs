@@ -4,6 +4,7 @@
 mod connections;
 mod groups;
 mod lag;
+mod positions;
 mod request_log;
 mod requests;
 mod users;

@@ -11,7 +11,7 @@ use klamm_security::acl::{Operation, ResourceType};
 use klamm_security::principal::Principal;
 
 /// Client on node 1. At other nodes it is an ordinary connection of the user.
-async fn client(cluster: &Cluster, user: &str, client_id: &str) -> Arc<Client> {
+pub(super) async fn client(cluster: &Cluster, user: &str, client_id: &str) -> Arc<Client> {
     let caller = Caller::User { principal: Principal::user(user), host: "192.0.2.1".parse().unwrap() };
     cluster.nodes[&1].broker.node().client(caller, client_id).await.unwrap()
 }

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::stalls::Waits;
 use crate::query::groups::{Group, Member, Position, total_lag};
 use crate::query::transactions::Transaction;
 use crate::ui::Tone;
 use crate::ui::format::{count, duration, some};
+use klamm_activity::positions::STUCK_SUSPICION_MS;
 use klamm_activity::{Client, GroupEvent, Refusal};
 use klamm_base::types::{Offset, TimestampMs, TopicPartition};
 
@@ -17,8 +17,6 @@ const CURRENT_MS: i64 = 60_000;
 /// Departures and returns that are a loop, and the time for them: several times the default `max.poll.interval.ms`.
 const LOOP_ROUNDS: usize = 3;
 const LOOP_MS: i64 = 30 * 60_000;
-/// Time without a commit after which a partition is stuck. Kafka Streams commits every 30 seconds.
-const STUCK_MS: i64 = 60_000;
 /// Findings of one kind.
 const FINDINGS_MAX: usize = 3;
 
@@ -49,12 +47,8 @@ pub(super) struct Facts<'a> {
     pub(super) positions: &'a [Position],
     /// Last stable offsets that are below the high watermark.
     pub(super) stable: BTreeMap<TopicPartition, Offset>,
-    /// For the partitions that were read: true if only markers and aborted records lie before the last stable offset.
-    pub(super) drained: BTreeMap<TopicPartition, bool>,
     /// The oldest first.
     pub(super) events: &'a [GroupEvent],
-    pub(super) lag_history: &'a [(TimestampMs, i64)],
-    pub(super) waits: Waits,
     pub(super) transactions: Vec<Transaction>,
     pub(super) doubts: Vec<Doubt>,
     pub(super) clients: Vec<&'a Client>,
@@ -79,15 +73,11 @@ impl Facts<'_> {
         if let Some(group) = self.group.filter(|group| group.consumes()) {
             findings.extend(self.blocked().take(FINDINGS_MAX).chain(self.of_logs()));
             let is_explained = !findings.is_empty();
-            findings.extend(self.stuck().filter(|_| !is_explained));
+            findings.extend(self.stuck());
             findings.extend(self.of_members(group).into_iter().chain(self.of_progress(is_explained)));
         }
         findings.sort_by_key(|finding| finding.severity);
         findings
-    }
-
-    fn is_drained(&self, key: &TopicPartition) -> bool {
-        self.drained.get(key) == Some(&true)
     }
 
     fn rebalance_loop(&self) -> Option<Finding> {
@@ -129,51 +119,22 @@ impl Facts<'_> {
         Some(finding("rebalance_loop", Tone::Warning, "Rebalancing repeatedly", cause, fix))
     }
 
-    /// The time since which the total lag has been what it is now.
-    fn lag_unchanged_since(&self) -> Option<TimestampMs> {
-        let lag = total_lag(self.positions)?;
-        self.lag_history
-            .iter()
-            .rev()
-            .take_while(|(_, earlier)| *earlier == lag)
-            .last()
-            .map(|(at_ms, _)| *at_ms)
-    }
-
     fn stuck(&self) -> Option<Finding> {
-        let assigned: BTreeSet<_> = self.members.iter().flat_map(Member::partitions).collect();
-        let is_long_ago = |at_ms: TimestampMs| self.now_ms - at_ms >= STUCK_MS;
-        let is_settled = self.events.last().is_none_or(|event| is_long_ago(event.at_ms));
-        let (is_flat, are_others_read) =
-            (self.lag_unchanged_since().is_some_and(is_long_ago), total_lag(self.positions) == Some(0));
-        let has_commits = self.positions.iter().any(|position| position.committed_offset.is_some());
-        let stuck = self.positions.iter().filter(|position| {
-            let (key, is_committed) = (position.key(), position.committed_offset.is_some());
-            // A lag of 1 may be a transaction marker.
-            let has_records = self
-                .drained
-                .get(&key)
-                .map_or(position.waiting() > i64::from(is_committed), |is_drained| !is_drained);
-            let has_waited =
-                is_flat || self.waits.get(&key).is_some_and(|(_, since_ms)| is_long_ago(*since_ms));
-            // A share group's start offset can stay before records that it has acknowledged.
-            has_commits
-                && position.waiting() > 0
-                && has_records
-                && assigned.contains(&key)
-                && (are_others_read || is_settled && has_waited)
-        });
-        let places = stuck.map(|position| {
-            let place = position
-                .committed_offset
-                .map_or("without a commit".to_owned(), |offset| format!("from offset {offset}"));
-            format!("{} (up to {} {place})", position.key(), count(position.waiting(), "record"))
-        });
-        let places = Some(some(places, 4)).filter(|places| !places.is_empty())?;
-        let cause = format!("The group makes no progress in {places}, although a member is assigned.");
+        let mut places = Vec::new();
+        for position in self.positions {
+            let Some(row) = position.row.filter(|row| row.is_stuck(STUCK_SUSPICION_MS)) else { continue };
+            let records = count(row.lag.unwrap_or(0), "record");
+            places.push(format!("{} (up to {records} from offset {})", position.key(), row.next));
+        }
+        if places.is_empty() {
+            return None;
+        }
+
+        let cause =
+            format!("The group makes no progress in {}, although a member is assigned.", some(places, 4));
         let fix = "Open the next record under Offsets, and look in the member's log: it may fail on that record, have paused \
-                   the partition, have started at its end, or not commit. If you reset the offset past a record, the \
-                   group never processes it.";
+                   the partition, or commit rarely or never. If you reset the offset past a record, the group \
+                   never processes it.";
         Some(finding("stuck_partition", Tone::Warning, "A partition may be stuck", cause, fix))
     }
 
@@ -256,7 +217,11 @@ impl Facts<'_> {
         self.positions.iter().filter_map(|position| {
             let (key, stable) = self.stable.get_key_value(&position.key())?;
             // The group has records left before the offset, or has passed it as it reads uncommitted records.
-            if position.committed_offset.is_some_and(|committed| committed != *stable) && !self.is_drained(key) {
+            let has_reached = match position.row {
+                Some(row) => row.is_blocked && row.committed <= Some(*stable),
+                None => position.committed_offset.is_none_or(|committed| committed == *stable),
+            };
+            if !has_reached {
                 return None;
             }
             let holder = self.transactions.iter().find(|open| open.partitions.contains(&(position.topic.clone(), key.partition)));
@@ -341,19 +306,21 @@ impl Facts<'_> {
 
     fn of_progress(&self, is_explained: bool) -> Option<Finding> {
         let is_read = |position: &&Position| {
-            position.lag == Some(0)
+            position.lag == Some(0) && position.committed_offset.is_some()
                 || position.end_offset.is_some() && position.start_offset == position.end_offset
-                || self.is_drained(&position.key()) && !self.stable.contains_key(&position.key())
         };
         let unread: Vec<_> = self.positions.iter().filter(|position| !is_read(position)).collect();
         if self.positions.is_empty() || self.members.is_empty() || is_explained {
             return None;
         }
         if unread.is_empty() {
-            let markers = if self.drained.values().all(|is_drained| !is_drained) {
-                ""
+            let ends_with_markers = self.positions.iter().any(|position| {
+                position.start_offset < position.end_offset && position.committed_offset < position.end_offset
+            });
+            let markers = if ends_with_markers && !self.group.is_some_and(Group::is_share) {
+                " Kafka's tools count the transaction markers and aborted records that follow as lag."
             } else {
-                " The remaining lag is transaction markers and aborted records."
+                ""
             };
             return Some(finding(
                 "at_end",
@@ -363,12 +330,12 @@ impl Facts<'_> {
                 "",
             ));
         }
-        Some(match total_lag(unread.iter().copied()) {
+        Some(match total_lag(unread.iter().copied()).filter(|lag| *lag > 0) {
             Some(lag) => {
                 let cause = format!(
                     "{} in {} are not committed yet, and the brokers know of nothing that holds them back.",
                     count(lag, "record"),
-                    partitions(unread.into_iter().filter(|position| position.lag.is_some()))
+                    partitions(unread.into_iter().filter(|position| position.lag > Some(0)))
                 );
                 let fix =
                     "If the lag does not fall, check that the consumers poll, are not paused, and commit.";
@@ -399,6 +366,7 @@ impl Facts<'_> {
 mod tests {
     use super::*;
     use klamm_activity::Throttle;
+    use klamm_activity::positions::PartitionLag;
 
     fn member(partitions: &[i32]) -> Member {
         let assignment = (!partitions.is_empty())
@@ -417,7 +385,22 @@ mod tests {
             start_offset: Some(2),
             end_offset: Some(10),
             lag,
+            ..Position::default()
         }
+    }
+
+    /// The findings for a partition that the coordinator has reported.
+    fn kinds_of_row(row: PartitionLag, stable: Option<Offset>) -> Vec<&'static str> {
+        let group = Group { kind: "consumer".to_owned(), state: "Stable".to_owned(), ..Group::default() };
+        let positions = [Position { lag: row.lag, row: Some(row), ..position(row.committed) }];
+        let facts = Facts {
+            group: Some(&group),
+            members: &[member(&[0])],
+            positions: &positions,
+            stable: stable.map(|offset| (positions[0].key(), offset)).into_iter().collect(),
+            ..Facts::default()
+        };
+        facts.findings().into_iter().map(|finding| finding.kind).collect()
     }
 
     fn kinds(
@@ -443,10 +426,6 @@ mod tests {
         assert_eq!(kinds(&[], Some(5), |facts| facts), ["no_members"]);
         assert_eq!(kinds(&one, Some(10), |facts| facts), ["at_end"]);
         assert_eq!(kinds(&one, Some(9), |facts| facts), ["behind"]);
-        assert_eq!(
-            kinds(&one, Some(9), |facts| Facts { drained: [(position(None).key(), true)].into(), ..facts }),
-            ["at_end"]
-        );
         assert_eq!(kinds(&one, None, |facts| facts), ["no_commit"]);
         assert_eq!(kinds(&one, Some(1), |facts| facts), ["out_of_range"]);
         assert_eq!(kinds(&[member(&[0]), member(&[])], Some(10), |facts| facts), ["no_partition", "at_end"]);
@@ -461,13 +440,15 @@ mod tests {
             })
         };
         assert_eq!([blocked(Some(6)), blocked(None)], [["open_transaction"]; 2]);
-        let key = || position(None).key();
-        let after_marker = kinds(&[member(&[0])], Some(5), |facts| Facts {
-            stable: [(key(), 6)].into(),
-            drained: [(key(), true)].into(),
-            ..facts
-        });
-        assert_eq!(after_marker, ["open_transaction"]);
+        for (committed, expected) in [(5, "open_transaction"), (7, "behind")] {
+            let row = PartitionLag {
+                committed: Some(committed),
+                lag: Some(3),
+                is_blocked: true,
+                ..PartitionLag::default()
+            };
+            assert_eq!(kinds_of_row(row, Some(6)), [expected]);
+        }
         assert_eq!([blocked(Some(4)), blocked(Some(10))], [["behind"], ["at_end"]]);
     }
 
@@ -534,34 +515,17 @@ mod tests {
     }
 
     #[test]
-    fn a_share_partition_without_lag_is_not_stuck() {
-        let (members, positions) = ([member(&[0])], [Position { lag: Some(0), ..position(Some(2)) }]);
-        let drained = [(positions[0].key(), false)].into();
-        assert!(
-            Facts { members: &members, positions: &positions, drained, ..Facts::default() }.stuck().is_none()
-        );
-    }
-
-    #[test]
-    fn a_partition_is_stuck_if_its_commit_stands_still() {
-        let one = [member(&[0])];
-        let waited = |since_ms| {
-            kinds(&one, Some(5), |facts| Facts {
-                waits: [(position(None).key(), (Some(5), since_ms))].into(),
-                ..facts
-            })
-        };
-        assert_eq!((waited(900_000), waited(990_000)), (vec!["stuck_partition", "behind"], vec!["behind"]));
-        let after =
-            |lag_history: &'static [_]| kinds(&one, Some(5), |facts| Facts { lag_history, ..facts })[0];
-        assert_eq!(
-            [after(&[(0, 5), (990_000, 5)]), after(&[(0, 8), (990_000, 5)])],
-            ["stuck_partition", "behind"]
-        );
-        let positions = [position(None), Position { partition: 1, ..position(Some(10)) }];
-        let stuck = Facts { members: &one, positions: &positions, ..Facts::default() }.stuck();
-        assert!(
-            stuck.is_some_and(|found| found.cause.contains("orders-0 (up to 8 records without a commit)"))
-        );
+    fn the_table_of_positions_decides_between_done_behind_and_stuck() {
+        for (committed, lag, waited_ms, expected) in [
+            (Some(9), 0, None, vec!["at_end"]),
+            (None, 0, None, vec!["no_commit"]),
+            (None, 5, Some(59_999), vec!["behind"]),
+            (None, 5, Some(60_000), vec!["stuck_partition", "behind"]),
+            (Some(5), 5, Some(60_000), vec!["stuck_partition", "behind"]),
+            (Some(1), 8, Some(60_000), vec!["out_of_range", "stuck_partition"]),
+        ] {
+            let row = PartitionLag { committed, lag: Some(lag), waited_ms, ..PartitionLag::default() };
+            assert_eq!(kinds_of_row(row, None), expected, "{row:?}");
+        }
     }
 }

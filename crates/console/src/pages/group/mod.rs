@@ -2,7 +2,6 @@
 
 mod diagnosis;
 pub(crate) mod reset;
-pub(crate) mod stalls;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +14,7 @@ use super::groups::{history, lag_points, lag_text, state_badge};
 use crate::error::{Error, Result};
 use crate::form::{group_path, topic_path, url};
 use crate::query::groups::{self, Commits, Group, Logs, Member, Position, total_lag};
+use crate::query::positions::Positions;
 use crate::query::{nodes, topics, transactions};
 use crate::ui::chart::chart;
 use crate::ui::format::{UNKNOWN, clipped, compact, number, optional, some, time};
@@ -26,15 +26,11 @@ use klamm_activity::{GroupEvent, Query, Refusal};
 use klamm_base::text::similar;
 use klamm_base::types::{Offset, TimestampMs, TopicPartition};
 use klamm_client::offsets::LATEST;
-use klamm_client::reader::Outcome;
 use klamm_security::acl::{Operation, ResourceType};
 
 const MEMBERS_SHOWN: usize = 100;
 const EVENTS_SHOWN: usize = 30;
-/// Limits for reading what a group has not committed: offsets and bytes of a partition, and partitions.
-const GAP_OFFSETS_MAX: i64 = 1_000;
-const GAP_BYTES: i32 = 16 << 10;
-const GAPS_MAX: usize = 64;
+const ASSIGNEES_SHOWN: usize = 3;
 const DOUBTS_MAX: usize = 10;
 
 #[derive(Serialize)]
@@ -44,17 +40,44 @@ struct Page {
     assignor: String,
     diagnosis: Vec<Finding>,
     lag: Option<i64>,
-    /// True if partitions with records are left out, as they have no commit.
+    /// True if partitions with records are left out, as they are neither assigned nor committed.
     is_lag_partial: bool,
     lag_history: Vec<(TimestampMs, i64)>,
     /// Times at which the lag was not known.
     lag_gaps: Vec<TimestampMs>,
     members: Vec<Member>,
-    partitions: Vec<Position>,
+    partitions: Vec<OffsetRow>,
     #[serde(flatten)]
     paging: Paging,
     /// The oldest first.
     events: Vec<GroupEvent>,
+}
+
+#[derive(Serialize)]
+struct OffsetRow {
+    #[serde(flatten)]
+    position: Position,
+    /// A share group can assign a partition to several members.
+    members: Vec<Assignee>,
+}
+
+#[derive(Serialize)]
+struct Assignee {
+    id: String,
+    client_id: String,
+    host: String,
+}
+
+impl OffsetRow {
+    fn new(position: Position, members: &[Member]) -> Self {
+        let assigned = members.iter().filter(|member| member.is_assigned(&position));
+        let assignees = assigned.map(|member| Assignee {
+            id: member.id.clone(),
+            client_id: member.client_id.clone(),
+            host: member.host.clone(),
+        });
+        Self { members: assignees.collect(), position }
+    }
 }
 
 async fn find(visit: &Visit, id: &str) -> Result<Option<Group>> {
@@ -83,33 +106,17 @@ async fn unstable(visit: &Visit, logs: &Logs, positions: &[Position]) -> BTreeMa
     below.collect()
 }
 
-/// Tells of some partitions whether they have nothing to deliver before the last stable offset. Some clients commit the
-/// offset after the last record that they got, so the markers and aborted records that follow stay as lag.
-async fn drained(
-    visit: &Visit,
+/// The group's positions in the topics that exist, with the assigned partitions that its coordinator has not reported.
+fn with_assigned(
+    mut positions: Vec<Position>,
+    assigned: &BTreeSet<TopicPartition>,
     logs: &Logs,
-    positions: &[Position],
-    stable: &BTreeMap<TopicPartition, Offset>,
-) -> BTreeMap<TopicPartition, bool> {
-    let gaps = positions.iter().filter_map(|position| {
-        let topic = logs
-            .topic(&position.topic)
-            .filter(|topic| visit.session.may(Operation::Read, topic.resource()))?;
-        let gap = position.committed_offset?..stable.get(&position.key()).copied().or(position.end_offset)?;
-        (1..=GAP_OFFSETS_MAX).contains(&gap.end.saturating_sub(gap.start)).then_some((position, topic, gap))
-    });
-    let mut found = BTreeMap::new();
-    for (position, topic, gap) in gaps.take(GAPS_MAX) {
-        let Ok(chunk) = topic.chunks(visit).read(position.partition, gap.start, GAP_BYTES).await else {
-            continue;
-        };
-        let is_aborted = chunk.batches.iter().all(|(_, outcome)| *outcome == Some(Outcome::Aborted));
-        found.insert(position.key(), chunk.next >= gap.end && is_aborted);
-        if !chunk.throttle.is_zero() {
-            break;
-        }
-    }
-    found
+) -> Vec<Position> {
+    let reported: BTreeSet<_> = positions.iter().map(Position::key).collect();
+    positions.extend(assigned.difference(&reported).map(|key| Position::new(key, None, logs)));
+    positions.retain(|position| logs.topic(&position.topic).is_some());
+    positions.sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
+    positions
 }
 
 fn doubts(visit: &Visit, logs: &Logs, subscribed: &BTreeSet<&str>) -> Vec<Doubt> {
@@ -141,7 +148,8 @@ pub(crate) async fn page(visit: &Visit, id: &str) -> Result<Response> {
     visit.form.only(&["page"])?;
     let group = find(visit, id).await?;
     let query = Query { clients: true, refusals: true, groups: vec![id.to_owned()], ..Query::default() };
-    let (reports, commits) = tokio::join!(nodes::reports(visit, &query), commits_of(visit, group.as_ref()));
+    let (reports, reported) =
+        tokio::join!(nodes::reports(visit, &query), Positions::of(visit, group.as_slice()));
     let (members, assignor) = match &group {
         Some(group) => groups::members(visit, group).await?,
         None => Default::default(),
@@ -162,15 +170,14 @@ pub(crate) async fn page(visit: &Visit, id: &str) -> Result<Response> {
     if group.is_none() && refusals.is_empty() {
         return Err(absent(id));
     }
-    let (history, commits) = (history(&reports, id), commits.unwrap_or_default());
+    let history = history(&reports, id);
     let subscribed: BTreeSet<&str> =
         history.subscriptions.iter().map(String::as_str).filter(|_| !members.is_empty()).collect();
-    let keys: BTreeSet<_> =
-        members.iter().flat_map(Member::partitions).chain(commits.keys().cloned()).collect();
-    let logs =
-        Logs::of(visit, keys.iter().map(|key| &*key.topic).chain(subscribed.iter().copied()).collect()).await;
-    let known = keys.iter().filter(|key| logs.topic(&key.topic).is_some());
-    let mut positions: Vec<_> = known.map(|key| Position::new(key, commits.get(key), &logs)).collect();
+    let assigned: BTreeSet<_> = members.iter().flat_map(Member::partitions).collect();
+    let mut names = reported.topics();
+    names.extend(assigned.iter().map(|key| &*key.topic).chain(subscribed.iter().copied()));
+    let logs = Logs::of(visit, names).await;
+    let mut positions = with_assigned(reported.of_group(id, &logs), &assigned, &logs);
     let stable = unstable(visit, &logs, &positions).await;
     let facts = Facts {
         now_ms: visit.now_ms(),
@@ -178,18 +185,16 @@ pub(crate) async fn page(visit: &Visit, id: &str) -> Result<Response> {
         members: &members,
         positions: &positions,
         transactions: if stable.is_empty() { Vec::new() } else { transactions::open(visit).await },
-        drained: drained(visit, &logs, &positions, &stable).await,
         stable,
         doubts: doubts(visit, &logs, &subscribed),
         clients: reports.iter().flat_map(|report| &report.clients).collect(),
         refusals,
         events: &history.events,
-        lag_history: &history.lag,
-        waits: visit.console.stalls.observe(id, &positions, visit.now_ms()),
     };
     let is_lag_partial = logs.is_lag_partial(&positions);
     let (diagnosis, lag) = (facts.findings(), total_lag(&positions));
     let paging = Paging::cut(visit, &mut positions)?;
+    let partitions = positions.into_iter().map(|position| OffsetRow::new(position, &members)).collect();
     let (lag_history, lag_gaps, events) = (history.lag, history.lag_gaps, history.events);
     let page = Page {
         group,
@@ -200,7 +205,7 @@ pub(crate) async fn page(visit: &Visit, id: &str) -> Result<Response> {
         lag_history,
         lag_gaps,
         members,
-        partitions: positions,
+        partitions,
         paging,
         events,
     };
@@ -238,14 +243,15 @@ fn members(page: &Page) -> Markup {
 
 /// The address of the records that the group has not committed.
 fn records_from(position: &Position) -> String {
-    let (partition, offset) =
-        (position.partition.to_string(), position.committed_offset.unwrap_or(0).to_string());
+    let partition = position.partition.to_string();
+    let waiting = position.row.filter(|row| row.lag > Some(0)).map(|row| row.next);
+    let offset = position.committed_offset.or(waiting).unwrap_or(0).to_string();
     url(&topic_path(&position.topic), &[("partition", &partition), ("offset", &offset), ("order", "oldest")])
 }
 
 fn offsets(visit: &Visit, group: &Group, page: &Page) -> Markup {
     let rows = html! {
-        @for position in &page.partitions {
+        @for OffsetRow { position, members } in &page.partitions {
             tr {
                 td.name { (ui::topic_link(&position.topic)) }
                 td.number { (position.partition) }
@@ -261,11 +267,18 @@ fn offsets(visit: &Visit, group: &Group, page: &Page) -> Markup {
                 }
                 td.number { (optional(position.end_offset, |offset| offset.to_string())) }
                 td.number { (optional(position.lag, number)) }
+                @if members.is_empty() {
+                    td { (UNKNOWN) }
+                    td { (UNKNOWN) }
+                } @else {
+                    td.name { (some(members.iter().map(|member| clipped(&member.client_id, 100)), ASSIGNEES_SHOWN)) }
+                    td { (some(members.iter().map(|member| &member.host), ASSIGNEES_SHOWN)) }
+                }
             }
         }
     };
     let committed = if group.is_share() { "#Start offset" } else { "#Committed offset" };
-    html! { (ui::table("Offsets", &["Topic", "#Partition", committed, "#End offset", "#Lag"], &rows)) (page.paging.links(visit)) }
+    html! { (ui::table("Offsets", &["Topic", "#Partition", committed, "#End offset", "#Lag", "Member", "Host"], &rows)) (page.paging.links(visit)) }
 }
 
 fn timeline(events: &[GroupEvent]) -> Markup {

@@ -309,7 +309,7 @@ mod tests {
             committed_offset: Some(15),
             start_offset: Some(10),
             end_offset: Some(20),
-            lag: None,
+            ..Position::default()
         }
     }
 

@@ -17,6 +17,7 @@ use super::groups::{self as group_list, Row};
 use crate::error::Result;
 use crate::form::{topic_path, url};
 use crate::query::groups::{self as group_query, Logs};
+use crate::query::positions::Positions;
 use crate::query::topics::{self, Partition, Summary, Topic};
 use crate::records::encoding::{Choice, PARAMETERS};
 use crate::ui::format::{bytes, number, optional, some};
@@ -162,19 +163,21 @@ struct Groups {
 pub(crate) async fn groups(visit: &Visit, name: &str) -> Result<Response> {
     visit.form.only(&["page"])?;
     let (topic, mut groups) = (load(visit, name).await?, group_query::list(visit).await);
-    let mut commits = group_query::commits(visit, &groups).await;
-    commits.values_mut().for_each(|commits| commits.retain(|key, _| *key.topic == *name));
-    groups.retain(|group| commits.get(&group.id).is_some_and(|commits| !commits.is_empty()));
+    let mut positions = Positions::of(visit, &groups).await;
+    positions.retain_topic(name);
+    groups.retain(|group| positions.has_any(&group.id));
     let (paging, logs) = (Paging::cut(visit, &mut groups)?, Logs(vec![topic.clone()]));
-    let data =
-        Groups { groups: groups.into_iter().map(|group| Row::new(group, &commits, &logs)).collect(), paging };
+    let data = Groups {
+        groups: groups.into_iter().map(|group| Row::new(group, &positions, &logs)).collect(),
+        paging,
+    };
     Ok(visit.page(Section::Topics, name, &data, || {
         html! {
             (frame(visit, &topic, "Groups"))
             (ui::live(visit, &html! {
                 div.card {
                     @if paging.total == 0 {
-                        (ui::empty("No group has offsets in this topic", "A group appears here with its first commit."))
+                        (ui::empty("No group reads this topic", "A group appears here when it is assigned a partition or commits an offset."))
                     } @else {
                         (group_list::table(&data.groups, None)) (paging.links(visit))
                     }

@@ -52,15 +52,19 @@ pub(super) fn read_assignment(
     Ok(by_id(topics.map(|topic| (topic.topic, topic.partitions.into_iter().collect())), cluster))
 }
 
-/// Number of partitions in an assignment; `None` if it is invalid.
-pub(in crate::group) fn count_assigned(assignment: &Bytes) -> Option<usize> {
+/// Partitions of an assignment by topic; `None` if it is invalid.
+pub(in crate::group) fn assigned_partitions(assignment: &Bytes) -> Option<Vec<TopicPartitions>> {
     if assignment.is_empty() {
-        return Some(0);
+        return Some(Vec::new());
     }
     let mut bytes = assignment.clone();
     let version = version(&mut bytes).ok()?;
-    let read = ConsumerProtocolAssignment::decode(&mut bytes, version).ok()?;
-    Some(read.assigned_partitions.iter().map(|topic| topic.partitions.len()).sum())
+    Some(ConsumerProtocolAssignment::decode(&mut bytes, version).ok()?.assigned_partitions)
+}
+
+/// Number of partitions in an assignment; `None` if it is invalid.
+pub(in crate::group) fn count_assigned(assignment: &Bytes) -> Option<usize> {
+    Some(assigned_partitions(assignment)?.iter().map(|topic| topic.partitions.len()).sum())
 }
 
 /// Maps topic names to ids. Drops topics that do not exist.

@@ -5,8 +5,10 @@ use std::sync::atomic::AtomicU64;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use uuid::Uuid;
 
 use super::any_group::{GroupFilter, ListedGroup};
+use super::claims::GroupClaims;
 use super::cluster::ClusterView;
 use super::core::GroupCore;
 use super::counts::GroupCounts;
@@ -77,13 +79,16 @@ impl Coordinator<GroupCore> {
         Ok(lists.into_iter().collect::<Result<Vec<_>, _>>()?.concat())
     }
 
-    /// Lists all groups of one partition.
+    /// Returns the claims of all groups of one partition. `id_of` returns the id that a topic has now.
     ///
     /// # Errors
     /// The same as [`Self::ask`].
-    pub async fn list_partition(&self, partition: i32) -> Result<Vec<ListedGroup>, ErrorCode> {
-        self.ask_partition(partition, |core, _| Decision::answer(Ok(core.list(&GroupFilter::default()))))
-            .await
+    pub async fn claims_of_partition(
+        &self,
+        partition: i32,
+        id_of: impl Fn(&str) -> Option<Uuid> + Send + 'static,
+    ) -> Result<Vec<GroupClaims>, ErrorCode> {
+        self.ask_partition(partition, move |core, _| Decision::answer(Ok(core.all_claims(&id_of)))).await
     }
 
     /// Returns the number of groups by state, and the number of committed offsets.

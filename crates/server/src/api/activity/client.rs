@@ -13,6 +13,7 @@ use crate::node::activity::OpenClient;
 use klamm_activity::addresses::Visitor;
 use klamm_activity::explain::Explanation;
 use klamm_activity::explain::connection::{self, Stage};
+use klamm_activity::first_fetches::ConnectionFetches;
 use klamm_activity::refusals::Refused;
 use klamm_activity::requests::LoggedRequest;
 use klamm_activity::traffic::Traffic;
@@ -30,6 +31,7 @@ pub(in crate::api) struct Observed {
     /// Truncated client id of the first request, and the time of that request on the monotonic clock.
     first: OnceLock<(String, MonotonicMs)>,
     traffic: Traffic,
+    first_fetches: Mutex<Option<ConnectionFetches>>,
     pub(in crate::api) throttle: Mutex<Option<Throttle>>,
     /// Set once the client is expected at the advertised address.
     pub(super) expected: OnceLock<Box<Visitor>>,
@@ -167,6 +169,10 @@ impl Connection {
 }
 
 impl OpenClient for Connection {
+    fn first_fetches(&self) -> &Mutex<Option<ConnectionFetches>> {
+        &self.observed.first_fetches
+    }
+
     fn describe(&self, broker: &BrokerHandles) -> Option<Client> {
         let (client_id, opened_ms) =
             self.observed.first.get().filter(|(client_id, _)| !self.is_of_cluster(broker, client_id))?;

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 
 use crate::api::context::Context;
 use crate::node::{BrokerHandles, lag, problems};
+use klamm_activity::positions::GroupLag;
 use klamm_activity::refusals::{self, Viewer};
 use klamm_activity::{
     CLIENTS_MAX, Client, GroupEvent, GroupHistory, QUERY_BYTES_MAX, QUERY_GROUPS_MAX, Query,
@@ -44,14 +45,19 @@ pub(in crate::api) async fn answer(context: &Context, field: &[u8]) -> Result<By
     };
     let query =
         (field.len() <= QUERY_BYTES_MAX).then(|| serde_json::from_slice::<Query>(field).ok()).flatten();
-    let query = query.filter(|query| query.groups.len() <= QUERY_GROUPS_MAX).ok_or_else(invalid)?;
+    let query = query
+        .filter(|query| query.groups.len().max(query.positions.len()) <= QUERY_GROUPS_MAX)
+        .ok_or_else(invalid)?;
     let on_cluster = |operation| context.may_silently(operation, ResourceType::Cluster, CLUSTER);
     if query.diagnosis && on_cluster(Operation::Describe) {
-        lag::look_for_stuck(&context.broker, DIAGNOSIS_INTERVAL_MS).await;
+        lag::survey_if_due(&context.broker, DIAGNOSIS_INTERVAL_MS).await;
     }
     let mut report = of_node(context, &query);
     if !query.places.is_empty() && on_cluster(Operation::ClusterAction) {
-        report.next_records = lag::search_here(&context.broker, query.places).await;
+        for result in lag::search_here(&context.broker, query.places).await {
+            report.next_records.push(result.record);
+            report.record_places.push(result.place);
+        }
     }
     if query.probe {
         report.probe = problems::probe_tiered_storage(&context.broker, on_cluster(Operation::Alter)).await;
@@ -61,13 +67,41 @@ pub(in crate::api) async fn answer(context: &Context, field: &[u8]) -> Result<By
         wanted.into_iter().filter(|id| context.may_silently(Operation::Describe, ResourceType::Group, id));
     let groups: Vec<_> = visible.map(|id| of_group(context, id)).collect();
     report.groups = join_all(groups).await.into_iter().flatten().collect();
-    loop {
-        let json = serde_json::to_vec(&report)
-            .map_err(|error| ApiError::with(ErrorCode::UnknownServerError, error.to_string()))?;
-        if json.len() <= REPORT_BYTES_MAX || !report.halve() {
-            return Ok(json.into());
+
+    let mut json = to_json(&report)?;
+    while json.len() > REPORT_BYTES_MAX && report.halve() {
+        json = to_json(&report)?;
+    }
+    if query.positions.is_empty() && query.readers.is_empty() {
+        return Ok(json);
+    }
+
+    report.positions = positions(context, &query.positions).await;
+    if !query.readers.is_empty() && on_cluster(Operation::ClusterAction) {
+        report.first_fetches = lag::first_fetches_here(&context.broker, &query.readers.into_iter().collect());
+    }
+    to_json(&report)
+}
+
+fn to_json(report: &Report) -> Result<Bytes, ApiError> {
+    let json = serde_json::to_vec(report);
+    json.map(Bytes::from).map_err(|error| ApiError::with(ErrorCode::UnknownServerError, error.to_string()))
+}
+
+/// The rows of these groups, as far as OffsetFetch would show them to the user.
+async fn positions(context: &Context, group_ids: &[String]) -> Vec<GroupLag> {
+    let mut visible = Vec::<Arc<str>>::new();
+    for group_id in BTreeSet::from_iter(group_ids) {
+        if context.may_silently(Operation::Describe, ResourceType::Group, group_id) {
+            visible.push(group_id.as_str().into());
         }
     }
+
+    let mut groups = lag::of_groups(&context.broker, &visible).await;
+    for group in &mut groups {
+        group.topics.retain(|one| context.may_silently(Operation::Describe, ResourceType::Topic, &one.topic));
+    }
+    groups
 }
 
 fn of_node(context: &Context, query: &Query) -> Report {

@@ -1,143 +1,223 @@
-//! Lag of the groups that this node coordinates, in records and in time.
+//! Keeps the [table of positions](klamm_activity::positions) of the groups that this node coordinates.
 //!
-//! A survey asks the coordinators on this broker and the partition leaders once, and leaves out those that do not respond
-//! in time. The lag in time is the age of the next record, which is read once for each committed offset. If a survey
-//! cannot read all within its budget, the positions take turns.
+//! An update asks the coordinators on this broker and the partition leaders once, and leaves out those that do not
+//! respond in time. If it cannot read all next records within its budget, the rows take turns.
 
-mod position;
+mod first_fetches;
+mod observe;
+mod ranges;
 mod search;
-mod survey;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::time::timeout;
+use uuid::Uuid;
 
 use super::BrokerHandles;
-use super::end_offsets::end_offsets;
+pub(crate) use first_fetches::first_fetches_here;
+use klamm_activity::positions::{GroupLag, Now, STUCK_PROBLEM_MS, Table, UpdateNumber};
 use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
-use klamm_base::types::{NodeId, Offset, TopicIdPartition, TopicPartition};
-use klamm_coordinator::group::offsets::FetchedTopic;
-pub(crate) use position::{Lag, STUCK_MS, records_behind};
-use position::{Now, Position};
+use klamm_base::error::ErrorCode;
+use klamm_coordinator::Decision;
+use klamm_coordinator::group::any_group::ListedGroup;
+use klamm_coordinator::group::claims::GroupClaims;
+use klamm_coordinator::group::core::GroupCore;
+use klamm_metadata::Image;
 pub(crate) use search::search_here;
-pub(crate) use survey::{Committed, Survey};
 
-/// Time that the coordinators on this broker get to respond. They answer after earlier writes, and so may wait for
-/// disks and other brokers.
+/// Time that the coordinators get to respond. They answer after earlier writes, and so may wait for disks and
+/// other brokers.
 pub(crate) const COORDINATOR_TIMEOUT: Duration = Duration::from_millis(500);
+/// The same time for samples, and for queries about single groups.
+const PATIENT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time that other brokers get to respond.
-pub(crate) const LEADER_TIMEOUT_MS: i64 = 500;
+const LEADER_TIMEOUT_MS: i64 = 500;
+/// Number of share partitions up to which a scrape reads them, as each costs a request.
+const SCRAPED_SHARE_PARTITIONS_MAX: usize = 256;
+/// Number of groups that queries may add to the table before a survey drops the deleted ones.
+const UNSURVEYED_GROUPS_MAX: usize = 1_000;
 
-type Key = (Arc<str>, TopicIdPartition);
-
-/// What one survey keeps for the next.
 #[derive(Default)]
 pub(super) struct GroupLags {
-    positions: Mutex<BTreeMap<Key, Position>>,
-    surveyed_ms: Mutex<Option<MonotonicMs>>,
+    table: Mutex<Table>,
+    last_survey: Mutex<Option<SurveyTime>>,
+    /// Size of the table after the last survey.
+    surveyed_groups: AtomicUsize,
     /// Held by the thread that reads records, so that a hung disk blocks only one.
     reading: Arc<tokio::sync::Mutex<()>>,
 }
 
+/// The lab can stop the story clock, or make it jump.
+#[derive(Clone, Copy)]
+struct SurveyTime {
+    real_ms: MonotonicMs,
+    story_ms: MonotonicMs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Effort {
+    /// Has short timeouts, and leaves many share partitions as they were last read.
+    Scrape,
+    /// Has short timeouts, as `klamm doctor` is needed most when nodes hang.
+    Diagnosis,
+    Sample,
+}
+
+/// Outcome of an update of all groups.
+#[derive(Default)]
+pub(crate) struct Survey {
+    pub(crate) listed: Vec<ListedGroup>,
+    /// Number of partitions in share groups.
+    pub(crate) share_partitions: usize,
+    /// Partitions of `__consumer_offsets` that are loading or stalled.
+    silent_partitions: BTreeSet<i32>,
+    /// Share groups whose state could not be read.
+    silent_groups: BTreeSet<Arc<str>>,
+}
+
+impl Survey {
+    pub(crate) fn lists_all_groups(&self) -> bool {
+        self.silent_partitions.is_empty()
+    }
+
+    pub(crate) fn has_all_offsets(&self) -> bool {
+        self.lists_all_groups() && self.silent_groups.is_empty()
+    }
+
+    /// True if the group may have offsets that this survey could not read.
+    pub(crate) fn misses(&self, broker: &BrokerHandles, group_id: &str) -> bool {
+        self.silent_groups.contains(group_id)
+            || self.silent_partitions.contains(&broker.groups.partition_for(group_id))
+    }
+
+    /// Rows of the groups that it does not miss.
+    pub(crate) fn groups<'a>(&'a self, broker: &'a BrokerHandles) -> impl Iterator<Item = GroupLag> + 'a {
+        let now = now(broker);
+        let read = self.listed.iter().filter(|group| !self.silent_groups.contains(&group.group_id));
+        read.filter_map(move |group| broker.activity.lags.table.lock().group(&group.group_id, now))
+    }
+}
+
 fn now(broker: &BrokerHandles) -> Now {
-    Now { monotonic_ms: broker.clock.monotonic_ms(), wall_ms: broker.logs.clock().now_ms() }
+    let reading = broker.logs.clock().read();
+    Now { monotonic_ms: MonotonicMs::new(reading.steady_ms), wall_ms: reading.wall_ms }
 }
 
-/// Measures the lag of the groups whose coordinators respond in time.
-pub(crate) async fn survey(broker: &BrokerHandles) -> Survey {
-    let survey = observe(broker).await;
-    read_records(broker, |_, _| true).await;
+fn topic_ids(image: &Arc<Image>) -> impl Fn(&str) -> Option<Uuid> + Send + use<> {
+    let image = Arc::clone(image);
+    move |name: &str| image.topics.get(name).map(|topic| topic.id)
+}
+
+/// Updates the rows of all groups.
+pub(crate) async fn survey(broker: &BrokerHandles, effort: Effort) -> Survey {
+    let lags = &broker.activity.lags;
+    let image = broker.metadata.image();
+    let update = lags.table.lock().begin_update();
+    let limit = if effort == Effort::Sample { PATIENT_TIMEOUT } else { COORDINATOR_TIMEOUT };
+    if effort != Effort::Scrape {
+        let time = SurveyTime { real_ms: broker.clock.monotonic_ms(), story_ms: now(broker).monotonic_ms };
+        *lags.last_survey.lock() = Some(time);
+    }
+
+    // A partition responds only once its earlier writes are committed, so none may wait for another.
+    let partitions = broker.groups.partitions_with_state();
+    let mut requests = Vec::new();
+    for partition in &partitions {
+        requests.push(timeout(limit, broker.groups.claims_of_partition(*partition, topic_ids(&image))));
+    }
+    let mut survey = Survey::default();
+    let mut groups = Vec::new();
+    for (response, partition) in join_all(requests).await.into_iter().zip(partitions) {
+        if let Ok(Ok(claims)) = response {
+            groups.extend(claims);
+        } else {
+            survey.silent_partitions.insert(partition);
+        }
+    }
+    survey.listed = groups.iter().map(|group| group.listed.clone()).collect();
+    survey.share_partitions =
+        groups.iter().filter(|group| group.is_share).map(|group| group.partitions.len()).sum();
+
+    let mut skipped = BTreeSet::new();
+    if effort == Effort::Scrape && survey.share_partitions > SCRAPED_SHARE_PARTITIONS_MAX {
+        skipped.extend(groups.extract_if(.., |group| group.is_share).map(|group| group.listed.group_id));
+    }
+    survey.silent_groups = update_rows(broker, &image, update, groups, limit).await;
+
+    let mut table = lags.table.lock();
+    table.end_survey(update, |id| skipped.contains(id) || survey.misses(broker, id), now(broker));
+    lags.surveyed_groups.store(table.group_count(), Ordering::Relaxed);
     survey
 }
 
-/// Measures only what [`stuck`] needs, unless a survey began within this time.
-pub(crate) async fn look_for_stuck(broker: &BrokerHandles, interval_ms: i64) {
-    let surveyed_ms = *broker.activity.lags.surveyed_ms.lock();
-    if surveyed_ms.is_none_or(|at_ms| broker.clock.monotonic_ms() - at_ms >= interval_ms) {
-        observe(broker).await;
-        read_records(broker, Position::has_waited_long).await;
+/// Updates the rows of all groups, unless a survey that includes all share groups began within this time.
+pub(crate) async fn survey_if_due(broker: &BrokerHandles, interval_ms: i64) {
+    let last_survey = *broker.activity.lags.last_survey.lock();
+    let is_due = last_survey.is_none_or(|last| {
+        broker.clock.monotonic_ms() - last.real_ms >= interval_ms
+            || now(broker).monotonic_ms - last.story_ms >= interval_ms
+    });
+    if is_due {
+        survey(broker, Effort::Diagnosis).await;
     }
 }
 
-/// Lag as of the last survey.
-pub(crate) fn of(broker: &BrokerHandles, group_id: &Arc<str>, partition: TopicIdPartition) -> Option<Lag> {
-    broker.activity.lags.positions.lock().get(&(Arc::clone(group_id), partition))?.lag(now(broker))
+/// Updates and returns the rows of these groups, without those that this node does not coordinate or cannot read.
+pub(crate) async fn of_groups(broker: &BrokerHandles, group_ids: &[Arc<str>]) -> Vec<GroupLag> {
+    let lags = &broker.activity.lags;
+    let group_count = lags.table.lock().group_count();
+    if group_count > 2 * lags.surveyed_groups.load(Ordering::Relaxed) + UNSURVEYED_GROUPS_MAX {
+        survey(broker, Effort::Scrape).await;
+    }
+
+    let image = broker.metadata.image();
+    let update = lags.table.lock().begin_update();
+    let mut requests = Vec::new();
+    for group_id in group_ids {
+        let id = Arc::clone(group_id);
+        let id_of = topic_ids(&image);
+        let read = move |core: &GroupCore, _| Decision::answer(Ok::<_, ErrorCode>(core.claims(&id, &id_of)));
+        requests.push(timeout(PATIENT_TIMEOUT, broker.groups.ask(group_id, read)));
+    }
+    let responses = join_all(requests).await;
+    let groups: Vec<GroupClaims> = responses.into_iter().flatten().flatten().flatten().collect();
+
+    let mut found: Vec<Arc<str>> = groups.iter().map(|group| Arc::clone(&group.listed.group_id)).collect();
+    let silent = update_rows(broker, &image, update, groups, PATIENT_TIMEOUT).await;
+    found.retain(|group_id| !silent.contains(group_id));
+
+    let table = lags.table.lock();
+    found.iter().filter_map(|group_id| table.group(group_id, now(broker))).collect()
 }
 
-/// Committed offsets at which groups were stuck in the last survey, ordered by group.
-pub(super) fn stuck(broker: &BrokerHandles) -> Vec<(Key, Offset)> {
-    let (now, positions) = (now(broker), broker.activity.lags.positions.lock());
-    let stuck = positions.iter().filter(|(_, position)| position.is_stuck(now));
-    stuck.map(|(key, position)| (key.clone(), position.committed)).collect()
+/// The groups that were stuck in their last update, ordered by id.
+pub(super) fn stuck_groups(broker: &BrokerHandles) -> Vec<GroupLag> {
+    broker.activity.lags.table.lock().stuck_groups(STUCK_PROBLEM_MS, now(broker))
 }
 
-/// Updates the committed offsets and the end offsets of all positions.
-async fn observe(broker: &BrokerHandles) -> Survey {
-    let (lags, image) = (&broker.activity.lags, broker.metadata.image());
-    *lags.surveyed_ms.lock() = Some(broker.clock.monotonic_ms());
-    let survey = Survey::of(&broker.groups, &image, Instant::now() + COORDINATOR_TIMEOUT).await;
-    let named =
-        |topic: &FetchedTopic, partition| TopicPartition { topic: Arc::clone(&topic.topic), partition };
-    let mut read = BTreeSet::new();
-    for topic in survey.committed.iter().flat_map(|group| &group.topics) {
-        read.extend(topic.partitions.iter().map(|one| named(topic, one.partition)));
-    }
-    let ends = end_offsets(broker, read.into_iter().collect(), LEADER_TIMEOUT_MS).await;
+/// Takes the three steps of an update. Returns the share groups whose state could not be read within `limit`.
+async fn update_rows(
+    broker: &BrokerHandles,
+    image: &Image,
+    update: UpdateNumber,
+    groups: Vec<GroupClaims>,
+    limit: Duration,
+) -> BTreeSet<Arc<str>> {
+    let mut observed = observe::groups(broker, image, groups, limit).await;
+    ranges::add(broker, image, &mut observed.groups).await;
 
-    let (now, mut positions) = (now(broker), lags.positions.lock());
-    let mut before = std::mem::take(&mut *positions);
-    for group in &survey.committed {
-        for topic in &group.topics {
-            let Some(known) = image.topics.get(&topic.topic) else { continue };
-            let is_subscribed = group.subscriptions.contains(&topic.topic);
-            for one in &topic.partitions {
-                let of = TopicIdPartition { topic_id: known.id, partition: one.partition };
-                let key = (Arc::clone(&group.group_id), of);
-                let mut position = before.remove(&key).unwrap_or_default();
-                let end = ends.get(&named(topic, one.partition)).and_then(|end| end.ok());
-                position.observe(one.offset, end, is_subscribed, now);
-                positions.insert(key, position);
-            }
-        }
+    let mut group_ids = Vec::new();
+    for group in observed.groups {
+        group_ids.push(Arc::clone(&group.group_id));
+        broker.activity.lags.table.lock().observe(update, group, now(broker));
     }
-    positions.extend(before.into_iter().filter(|((group_id, _), _)| survey.misses(&broker.groups, group_id)));
-    survey
-}
 
-/// Reads the next records of the wanted positions, beginning with those whose last turn is longest ago.
-async fn read_records(broker: &BrokerHandles, is_wanted: fn(&Position, Now) -> bool) {
-    let (positions, image, now) = (&broker.activity.lags.positions, &broker.metadata.image(), now(broker));
-    let mut due = Vec::new();
-    for (key, position) in &*positions.lock() {
-        if position.needs_search(now) && is_wanted(position, now) {
-            due.push((position.searched_ms, key.clone(), position.next));
-        }
-    }
-    due.sort_by_key(|(searched_ms, ..)| *searched_ms);
-    let mut by_node = BTreeMap::<NodeId, Vec<(Key, Offset)>>::new();
-    for (_, key, offset) in due {
-        if let Some(node) = search::source(broker, image, key.1, offset) {
-            by_node.entry(node).or_default().push((key, offset));
-        }
-    }
-    let mut searches = Vec::new();
-    for (node, wanted) in &by_node {
-        let places =
-            wanted.iter().map(|((_, of), offset)| (of.topic_id.as_u64_pair(), of.partition, *offset));
-        searches.push(search::search_on(broker, image, *node, places.collect()));
-    }
-    let results = join_all(searches).await;
-    let mut positions = positions.lock();
-    for ((key, offset), found) in
-        by_node.values().zip(results).flat_map(|(wanted, found)| wanted.iter().zip(found))
-    {
-        // Another survey may have seen a newer commit meanwhile.
-        if let Some(position) = positions.get_mut(key).filter(|position| position.next == *offset) {
-            position.searched(found, now);
-        }
-    }
+    first_fetches::find_origins(broker, image, &group_ids).await;
+    search::find_next_records(broker, image, &group_ids).await;
+    observed.silent
 }

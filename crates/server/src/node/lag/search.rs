@@ -1,14 +1,18 @@
-//! Finds the next record at committed offsets, in this node's logs or by asking the leader, within a budget.
+//! Finds the next record from the positions of groups, in this node's logs or by asking the leader, within a budget.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use uuid::Uuid;
 
+use super::now;
 use crate::node::BrokerHandles;
-use klamm_activity::{NextRecord, Place, QUERY_PLACES_MAX, Query};
+use klamm_activity::positions::{RecordSearch, SearchResult};
+use klamm_activity::{NextRecord, Place, QUERY_PLACES_MAX, Query, RecordPlace, Report};
 use klamm_base::types::{NodeId, Offset, TimestampMs, TopicIdPartition};
 use klamm_client::admin::nodes::{activity_request, reported};
 use klamm_log::{Partition, ReadUpTo, record_at_least};
@@ -23,17 +27,41 @@ const PEER_TIMEOUT_MS: i64 = 400;
 /// Number of places in tiered storage that one search reads, as each costs a download.
 const REMOTE_PLACES_MAX: usize = 4;
 
+/// Runs the searches that are due for these groups, as far as the budget lasts.
+pub(super) async fn find_next_records(broker: &BrokerHandles, image: &Image, group_ids: &[Arc<str>]) {
+    let due = broker.activity.lags.table.lock().searches(group_ids, now(broker));
+    let mut by_node = BTreeMap::<NodeId, Vec<RecordSearch>>::new();
+    for search in due {
+        if let Some(node) = source(broker, image, search.partition, search.from) {
+            by_node.entry(node).or_default().push(search);
+        }
+    }
+
+    let mut requests = Vec::new();
+    for (node, searches) in &by_node {
+        requests.push(search_on(broker, image, *node, searches.iter().map(place_of).collect()));
+    }
+    let responses = join_all(requests).await;
+
+    let now = now(broker);
+    let mut table = broker.activity.lags.table.lock();
+    for (searches, results) in by_node.values().zip(responses) {
+        for (search, result) in searches.iter().zip(results) {
+            table.take_search(search, result, now);
+        }
+    }
+}
+
+fn place_of(search: &RecordSearch) -> Place {
+    (search.partition.topic_id.as_u64_pair(), search.partition.partition, search.from)
+}
+
 /// The node to search on: this one if it has the offset in an in-sync replica, and otherwise the leader.
-pub(super) fn source(
-    broker: &BrokerHandles,
-    image: &Image,
-    of: TopicIdPartition,
-    offset: Offset,
-) -> Option<NodeId> {
+fn source(broker: &BrokerHandles, image: &Image, of: TopicIdPartition, offset: Offset) -> Option<NodeId> {
     let partition = image.topics.by_id(of.topic_id)?.partition(of.partition)?;
     let has_offset = |log: Arc<Partition>| {
         let offsets = log.offsets();
-        offset < offsets.high_watermark && !log.is_remote(offset.max(offsets.log_start))
+        (offsets.log_start..offsets.high_watermark).contains(&offset) && !log.is_remote(offset)
     };
     let is_here = partition.isr.contains(&broker.node_id)
         && broker.logs.get(of.topic_id, of.partition).is_some_and(has_offset);
@@ -41,30 +69,41 @@ pub(super) fn source(
 }
 
 /// Returns the results for the first of the places.
-pub(super) async fn search_on(
+async fn search_on(
     broker: &BrokerHandles,
     image: &Image,
     node: NodeId,
     mut places: Vec<Place>,
-) -> Vec<NextRecord> {
+) -> Vec<SearchResult> {
     let count = places.len();
-    let found = if node == broker.node_id {
+    let found: Vec<SearchResult> = if node == broker.node_id {
         search_here(broker, places).await
-    } else if let Some(peer) = broker.offset_peers.to(image, node) {
-        places.truncate(QUERY_PLACES_MAX);
-        let request = activity_request(&Query { places, ..Query::default() });
-        let answered = peer.call(request, 0..=2, PEER_TIMEOUT_MS).await.ok();
-        let report = answered.and_then(|answered| reported(&answered.response).ok().flatten());
-        report.map(|report| report.next_records).unwrap_or_default()
     } else {
-        Vec::new()
+        places.truncate(QUERY_PLACES_MAX);
+        let query = Query { places, ..Query::default() };
+        let report = query_peer(broker, image, node, &query).await.unwrap_or_default();
+        let mut record_places = report.record_places.into_iter();
+        let records = report.next_records.into_iter();
+        records.map(|record| SearchResult { record, place: record_places.next().flatten() }).collect()
     };
     // A node that hangs or lacks the query gives no place a turn, so earlier ages must not stand in.
-    if found.is_empty() { vec![NextRecord::Deferred; count] } else { found }
+    if found.is_empty() { vec![NextRecord::Deferred.into(); count] } else { found }
+}
+
+/// `None` if the broker does not respond in time, or runs Apache Kafka.
+pub(super) async fn query_peer(
+    broker: &BrokerHandles,
+    image: &Image,
+    node: NodeId,
+    query: &Query,
+) -> Option<Report> {
+    let peer = broker.offset_peers.to(image, node)?;
+    let answered = peer.call(activity_request(query), 0..=2, PEER_TIMEOUT_MS).await.ok()?;
+    reported(&answered.response).ok()?
 }
 
 /// Searches this node's logs, and returns the results for the first of the places.
-pub(crate) async fn search_here(broker: &BrokerHandles, places: Vec<Place>) -> Vec<NextRecord> {
+pub(crate) async fn search_here(broker: &BrokerHandles, places: Vec<Place>) -> Vec<SearchResult> {
     let logs = Arc::clone(&broker.logs);
     let search = async {
         let turn = Arc::clone(&broker.activity.lags.reading).lock_owned().await;
@@ -73,15 +112,15 @@ pub(crate) async fn search_here(broker: &BrokerHandles, places: Vec<Place>) -> V
             let (mut found, mut remote_places) = (Vec::new(), 0);
             for ((high, low), partition, offset) in places {
                 let log = logs.get(Uuid::from_u64_pair(high, low), partition);
-                found.push(log.map_or(NextRecord::Deferred, |log| {
+                found.push(log.map_or(SearchResult::from(NextRecord::Deferred), |log| {
                     let offset = offset.max(log.offsets().log_start);
                     if log.is_remote(offset) {
                         remote_places += 1;
                         if remote_places > REMOTE_PLACES_MAX {
-                            return NextRecord::Deferred;
+                            return NextRecord::Deferred.into();
                         }
                     }
-                    next_record(&log, offset, deadline).unwrap_or(NextRecord::Unknown)
+                    next_record(&log, offset, deadline).unwrap_or(NextRecord::Unknown.into())
                 }));
                 if Instant::now() >= deadline {
                     break;
@@ -94,8 +133,8 @@ pub(crate) async fn search_here(broker: &BrokerHandles, places: Vec<Place>) -> V
     timeout(DISK_TIMEOUT, search).await.unwrap_or_default()
 }
 
-/// Reads one batch after the other; `None` if that fails, or the record has no timestamp.
-fn next_record(log: &Partition, mut offset: Offset, deadline: Instant) -> Option<NextRecord> {
+/// Reads one batch after the other; `None` if that fails.
+fn next_record(log: &Partition, mut offset: Offset, deadline: Instant) -> Option<SearchResult> {
     let offsets = log.offsets();
     while offset < offsets.high_watermark {
         let (upto, end) = if offset < offsets.last_stable {
@@ -105,7 +144,7 @@ fn next_record(log: &Partition, mut offset: Offset, deadline: Instant) -> Option
         };
         let read = log.read(offset, 1, true, upto).ok()?;
         offset = match read.batches.first() {
-            None if log.is_remote(offset) => return Some(NextRecord::Downloading),
+            None if log.is_remote(offset) => return Some(NextRecord::Downloading.into()),
             // Compaction has removed the rest.
             None => end,
             Some(bytes) => {
@@ -116,7 +155,13 @@ fn next_record(log: &Partition, mut offset: Offset, deadline: Instant) -> Option
                     && !is_aborted
                     && let Some(record) = record_at_least(&batch, offset, TimestampMs::MIN).ok()?
                 {
-                    return (record.timestamp >= 0).then_some(NextRecord::Dated(record.timestamp));
+                    let is_unstable = record.offset >= offsets.last_stable;
+                    let place = Some(RecordPlace { offset: record.offset, is_unstable });
+                    let record = match record.timestamp {
+                        0.. => NextRecord::Dated(record.timestamp),
+                        _ => NextRecord::Unknown,
+                    };
+                    return Some(SearchResult { record, place });
                 }
                 batch.last_offset() + 1
             }
@@ -125,5 +170,5 @@ fn next_record(log: &Partition, mut offset: Offset, deadline: Instant) -> Option
             break;
         }
     }
-    Some(NextRecord::NoneBefore(offset))
+    Some(NextRecord::NoneBefore(offset).into())
 }

@@ -1,4 +1,4 @@
-//! The console's view of a consumer's fetch: its bytes, the partitions with records, and its errors.
+//! The console's view of a consumer's fetch: where it begins, its bytes, the partitions with records, and its errors.
 
 use super::Reads;
 use crate::api::activity::refusals::{Errors, Subject};
@@ -6,9 +6,36 @@ use crate::api::activity::responses::ErrorSink as _;
 use crate::api::activity::trace::Trace;
 use crate::api::context::Context;
 use crate::api::targets::Place;
+use crate::node::activity::OpenClient as _;
 use crate::node::fetch_session::{FetchContext, Target, TopicKey};
+use klamm_activity::first_fetches::ConnectionFetches;
+use klamm_activity::positions::ReaderId;
+use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::ErrorCode;
+use klamm_base::types::TopicIdPartition;
 use klamm_log::Offsets;
+
+/// Keeps the first valid offset that the connection fetches from each partition.
+pub(super) fn note_first_fetches(context: &Context, fetch: &FetchContext) {
+    let mut fetches = context.connection.first_fetches().lock();
+    let fetches = fetches.get_or_insert_with(|| {
+        ConnectionFetches::new(ReaderId::of(context.client_id(), &context.client_host()))
+    });
+
+    for target in &fetch.targets {
+        let Ok(log) = &target.partition else { continue };
+        let partition = TopicIdPartition { topic_id: log.topic_id(), partition: target.key.partition };
+        if !fetches.wants(partition) {
+            continue;
+        }
+
+        let offsets = log.offsets();
+        let offset = target.requested.fetch_offset;
+        if (offsets.log_start..=offsets.log_end).contains(&offset) {
+            fetches.add(partition, offset, context.broker.logs.clock().monotonic_ms());
+        }
+    }
+}
 
 pub(super) fn note(context: &Context, fetch: &FetchContext, reads: &Reads) {
     if reads.bytes > 0 && !context.is_of_cluster() {

@@ -343,6 +343,9 @@ fn begin(
     if context.broker.logs.is_rewound() {
         refuse_stale_positions(context, &mut fetch);
     }
+    if !limits.reader.is_follower() {
+        activity::note_first_fetches(context, &fetch);
+    }
     Ok(fetch)
 }
 

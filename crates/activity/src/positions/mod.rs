@@ -1,0 +1,260 @@
+//! The table of positions, from which every view takes a group's lag and whether it is stuck.
+//!
+//! A group's coordinator has a row for each partition that the group is assigned or has committed. It updates the rows in
+//! three steps, and does the IO between them:
+//!
+//! 1. [`Table::observe`] takes the commits, the assignment and the ranges of the logs.
+//! 2. [`Table::take_first_fetches`] tells where the members began in the partitions without a commit.
+//! 3. [`Table::take_search`] tells which record is next, so that markers, aborted records and gaps before it do not count.
+
+mod origin;
+mod position;
+#[cfg(test)]
+mod tests;
+mod view;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::{NextRecord, RecordPlace};
+use klamm_base::clock::MonotonicMs;
+use klamm_base::types::{Offset, TimestampMs, TopicIdPartition};
+pub use origin::{FirstFetch, Owner, ReaderId, StartRule};
+use position::Position;
+pub use view::{GroupLag, PartitionLag, TopicLag};
+
+/// Wait after which a group is a problem of the cluster: twice the default of `max.poll.interval.ms`.
+pub const STUCK_PROBLEM_MS: i64 = 600_000;
+/// Wait after which the console suspects a partition: twice the commit interval of Kafka Streams.
+pub const STUCK_SUSPICION_MS: i64 = 60_000;
+/// Time for which the rows of a group are shown after their last update.
+pub const ROWS_AGE_MAX_MS: i64 = 300_000;
+
+/// Readings of the clock that dates the records.
+#[derive(Clone, Copy, Debug)]
+pub struct Now {
+    pub monotonic_ms: MonotonicMs,
+    pub wall_ms: TimestampMs,
+}
+
+/// Log start offset and high watermark.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogRange {
+    pub start: Offset,
+    pub end: Offset,
+}
+
+impl LogRange {
+    /// Number of the log's offsets from this one on. A commit can lie outside of the log.
+    pub fn offsets_from(self, offset: Offset) -> i64 {
+        self.end.saturating_sub(offset.max(self.start)).max(0)
+    }
+}
+
+/// Committed offset, or the start offset of a share group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Commit {
+    pub offset: Offset,
+    /// Number of later offsets with which a share group is done.
+    pub done_after: i64,
+}
+
+impl Commit {
+    /// Offset whose distance to the end is the lag.
+    pub fn position(self) -> Offset {
+        self.offset.saturating_add(self.done_after)
+    }
+}
+
+/// Current facts about a group in a partition.
+#[derive(Clone, Debug)]
+pub struct Observation {
+    pub partition: TopicIdPartition,
+    pub topic: Arc<str>,
+    pub commit: Option<Commit>,
+    /// `None` if the partition is not assigned.
+    pub owner: Option<Owner>,
+    /// `None` if the leader has not responded.
+    pub log: Option<LogRange>,
+}
+
+/// Current facts about a group.
+#[derive(Clone, Debug)]
+pub struct GroupObservation {
+    pub group_id: Arc<str>,
+    pub members: usize,
+    pub partitions: Vec<Observation>,
+}
+
+/// Row whose position depends on where its member began to read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OriginInquiry {
+    pub group_id: Arc<str>,
+    pub partition: TopicIdPartition,
+    pub reader: ReaderId,
+}
+
+/// Row whose next record has to be looked for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecordSearch {
+    pub group_id: Arc<str>,
+    pub partition: TopicIdPartition,
+    pub from: Offset,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SearchResult {
+    pub record: NextRecord,
+    /// `None` if no record was found, or the node is too old to tell.
+    pub place: Option<RecordPlace>,
+}
+
+impl From<NextRecord> for SearchResult {
+    fn from(record: NextRecord) -> Self {
+        Self { record, place: None }
+    }
+}
+
+/// Updates can overlap. They are numbered as they begin, so that older facts never replace newer ones.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct UpdateNumber(u64);
+
+#[derive(Debug)]
+struct GroupRows {
+    update: UpdateNumber,
+    observed_ms: MonotonicMs,
+    members: usize,
+    positions: BTreeMap<TopicIdPartition, Position>,
+}
+
+#[derive(Debug, Default)]
+pub struct Table {
+    groups: BTreeMap<Arc<str>, GroupRows>,
+    last_update: UpdateNumber,
+    /// Time of the last update of all groups.
+    surveyed_ms: Option<MonotonicMs>,
+}
+
+impl Table {
+    pub fn begin_update(&mut self) -> UpdateNumber {
+        self.last_update.0 += 1;
+        self.last_update
+    }
+
+    pub fn group_count(&self) -> usize {
+        self.groups.len()
+    }
+
+    /// Replaces the rows of a group. Those that remain keep their history.
+    pub fn observe(&mut self, update: UpdateNumber, group: GroupObservation, now: Now) {
+        let rows = self.groups.entry(group.group_id).or_insert_with(|| GroupRows {
+            update,
+            observed_ms: self.surveyed_ms.unwrap_or(MonotonicMs::MIN),
+            members: 0,
+            positions: BTreeMap::new(),
+        });
+        if update < rows.update {
+            return;
+        }
+
+        for observation in group.partitions {
+            let position = rows
+                .positions
+                .entry(observation.partition)
+                .or_insert_with(|| Position::new(Arc::clone(&observation.topic)));
+            position.observe(&observation, update, rows.observed_ms, now);
+        }
+        rows.positions.retain(|_, position| position.outlives(update, now));
+
+        rows.update = update;
+        rows.observed_ms = now.monotonic_ms;
+        rows.members = group.members;
+    }
+
+    /// Ends an update of all groups. Those that it has not observed are dropped, unless they may still exist.
+    pub fn end_survey(&mut self, update: UpdateNumber, may_exist: impl Fn(&str) -> bool, now: Now) {
+        self.groups.retain(|group_id, rows| rows.update >= update || may_exist(group_id));
+        self.surveyed_ms = Some(now.monotonic_ms);
+    }
+
+    pub fn origin_inquiries(&self, group_ids: &[Arc<str>]) -> Vec<OriginInquiry> {
+        let mut inquiries = Vec::new();
+        for (group_id, rows) in group_ids.iter().filter_map(|id| self.groups.get_key_value(id)) {
+            for (partition, position) in &rows.positions {
+                if let Some(reader) = position.wanted_reader() {
+                    let group_id = Arc::clone(group_id);
+                    inquiries.push(OriginInquiry { group_id, partition: *partition, reader });
+                }
+            }
+        }
+        inquiries
+    }
+
+    /// Takes the first fetches of the inquiry's reader in its partition.
+    pub fn take_first_fetches(&mut self, inquiry: &OriginInquiry, fetches: &[FirstFetch], now: Now) {
+        if let Some(position) = self.position(&inquiry.group_id, inquiry.partition)
+            && position.wanted_reader() == Some(inquiry.reader)
+        {
+            position.take_first_fetches(fetches, now);
+        }
+    }
+
+    /// Searches that are due, beginning with the rows whose last turn is longest ago.
+    pub fn searches(&self, group_ids: &[Arc<str>], now: Now) -> Vec<RecordSearch> {
+        let mut due = Vec::new();
+        for (group_id, rows) in group_ids.iter().filter_map(|id| self.groups.get_key_value(id)) {
+            for (partition, position) in &rows.positions {
+                if let Some(from) = position.search_offset(now) {
+                    let search = RecordSearch { group_id: Arc::clone(group_id), partition: *partition, from };
+                    due.push((position.search_turn, search));
+                }
+            }
+        }
+        due.sort_by_key(|(turn, _)| *turn);
+        due.into_iter().map(|(_, search)| search).collect()
+    }
+
+    pub fn take_search(&mut self, search: &RecordSearch, result: SearchResult, now: Now) {
+        let turn = self.last_update;
+        // Another update may have seen a newer commit meanwhile.
+        if let Some(position) = self.position(&search.group_id, search.partition)
+            && position.search_offset(now) == Some(search.from)
+        {
+            position.take_search(result, turn, now);
+        }
+    }
+
+    fn position(&mut self, group_id: &str, partition: TopicIdPartition) -> Option<&mut Position> {
+        self.groups.get_mut(group_id)?.positions.get_mut(&partition)
+    }
+
+    /// `None` if the group has not been observed lately.
+    pub fn group(&self, group_id: &str, now: Now) -> Option<GroupLag> {
+        let rows = self.groups.get(group_id)?;
+        if now.monotonic_ms - rows.observed_ms > ROWS_AGE_MAX_MS {
+            return None;
+        }
+
+        let mut topics = Vec::<TopicLag>::new();
+        for (partition, position) in rows.positions.iter().filter(|(_, position)| position.is_shown()) {
+            let lag = position.view(partition.partition, now);
+            match topics.last_mut() {
+                Some(last) if *last.topic == *position.topic => last.partitions.push(lag),
+                _ => topics.push(TopicLag { topic: position.topic.to_string(), partitions: vec![lag] }),
+            }
+        }
+        topics.sort_by(|one, other| one.topic.cmp(&other.topic));
+        Some(GroupLag { group: group_id.to_owned(), members: rows.members, topics })
+    }
+
+    /// The groups in which a record has waited for this time, ordered by id.
+    pub fn stuck_groups(&self, threshold_ms: i64, now: Now) -> Vec<GroupLag> {
+        let mut stuck = Vec::new();
+        for (group_id, rows) in &self.groups {
+            if rows.positions.values().any(|position| position.waited_ms() >= Some(threshold_ms)) {
+                stuck.extend(self.group(group_id, now));
+            }
+        }
+        stuck
+    }
+}

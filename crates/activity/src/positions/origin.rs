@@ -1,0 +1,127 @@
+//! Where a group stands in a partition in which it has not committed.
+//!
+//! That depends on the consumer's `auto.offset.reset`, which no request contains. But the partition's leader has seen the
+//! offset of the consumer's first fetch. A fetch names no group, so it is matched to a member by client id, host and time.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::{LogRange, Now};
+use klamm_base::clock::MonotonicMs;
+use klamm_base::types::Offset;
+
+/// Time by which an update can end after it has read the assignment.
+const UPDATE_DELAY_MS: i64 = 2_000;
+/// Time after the first matching fetch in which another one may be that of the member.
+const MATCH_WINDOW_MS: i64 = 5_000;
+/// Time after which a member's first fetch is no longer expected.
+const INQUIRY_MS: i64 = 300_000;
+
+/// Hash of a client id and a host. Nodes exchange it, so the function must not change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ReaderId(pub(crate) u64);
+
+impl ReaderId {
+    /// `host` is an IP address, with or without the slash that Kafka puts before it.
+    pub fn of(client_id: &str, host: &str) -> Self {
+        const FNV_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+        const FNV_PRIME: u64 = 0x0100_0000_01b3;
+
+        let name = format!("{} {client_id}", host.trim_start_matches('/'));
+        Self(name.bytes().fold(FNV_BASIS, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME)))
+    }
+}
+
+/// First fetch of a connection from a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FirstFetch {
+    pub reader: ReaderId,
+    /// The two halves of the topic's id.
+    pub topic_id: (u64, u64),
+    pub partition: i32,
+    pub offset: Offset,
+    pub age_ms: i64,
+}
+
+/// Member to which a partition is assigned.
+#[derive(Clone, Debug)]
+pub struct Owner {
+    pub member_id: Arc<str>,
+    pub start_rule: StartRule,
+}
+
+/// Where a member begins without a commit.
+#[derive(Clone, Copy, Debug)]
+pub enum StartRule {
+    /// The consumer chooses.
+    FirstFetchOf(ReaderId),
+    /// The configuration of a share group chooses.
+    LogStart,
+    LogEnd,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Inquiry {
+    reader: ReaderId,
+    /// The partition was assigned between these times.
+    earliest_ms: MonotonicMs,
+    latest_ms: MonotonicMs,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Origin {
+    /// Until a fetch tells better, the end of the log when the assignment was first seen.
+    pub(super) offset: Option<Offset>,
+    member_id: Option<Arc<str>>,
+    inquiry: Option<Inquiry>,
+}
+
+impl Origin {
+    /// `previous_ms` is the time of the update before this one.
+    pub(super) fn observe(
+        &mut self,
+        owner: &Owner,
+        log: Option<LogRange>,
+        previous_ms: MonotonicMs,
+        now: Now,
+    ) {
+        let end = log.map(|log| log.end);
+        match owner.start_rule {
+            StartRule::LogStart => self.offset = Some(0),
+            StartRule::LogEnd => self.offset = end.or(self.offset),
+            StartRule::FirstFetchOf(reader) => {
+                self.offset = self.offset.or(end);
+                if self.member_id.as_ref() != Some(&owner.member_id) {
+                    self.member_id = Some(Arc::clone(&owner.member_id));
+                    let earliest_ms = previous_ms + -UPDATE_DELAY_MS;
+                    self.inquiry = Some(Inquiry { reader, earliest_ms, latest_ms: now.monotonic_ms });
+                }
+            }
+        }
+    }
+
+    pub(super) fn wanted_reader(&self) -> Option<ReaderId> {
+        self.inquiry.map(|inquiry| inquiry.reader)
+    }
+
+    /// Several consumers may share a client id and a host. The highest of their offsets blames none for records that it
+    /// has skipped on purpose.
+    pub(super) fn take_first_fetches(&mut self, fetches: &[FirstFetch], now: Now) {
+        let Some(inquiry) = self.inquiry else { return };
+        let time_of = |fetch: &FirstFetch| now.monotonic_ms + fetch.age_ms.saturating_neg();
+
+        let first_ms = fetches.iter().map(time_of).filter(|at_ms| *at_ms >= inquiry.earliest_ms).min();
+        let window = match first_ms {
+            Some(first_ms) => inquiry.earliest_ms..=first_ms.max(inquiry.latest_ms) + MATCH_WINDOW_MS,
+            // The member may have had the partition before this node became its coordinator.
+            None => MonotonicMs::MIN..=inquiry.latest_ms + INQUIRY_MS,
+        };
+
+        let matching = fetches.iter().filter(|fetch| window.contains(&time_of(fetch)));
+        self.offset = matching.map(|fetch| fetch.offset).max().or(self.offset);
+        if now.monotonic_ms > *window.end() {
+            self.inquiry = None;
+        }
+    }
+}

@@ -1,0 +1,368 @@
+//! A group in one partition, on virtual time.
+
+use super::*;
+
+const GROUP: &str = "billing";
+
+/// What an offset of the log holds.
+#[derive(Clone, Copy, PartialEq)]
+enum Slot {
+    Record,
+    /// Record in an open transaction.
+    Open,
+    /// Marker, aborted record, or gap after compaction.
+    Nothing,
+}
+
+/// A coordinator with its table, and the facts that it observes.
+struct World {
+    table: Table,
+    seconds: i64,
+    partition: TopicIdPartition,
+    log_start: Offset,
+    slots: Vec<Slot>,
+    has_leader: bool,
+    has_time_to_search: bool,
+    commit: Option<Commit>,
+    owner: Option<Owner>,
+    /// Offsets of first fetches, by their time in seconds.
+    fetches: BTreeMap<i64, Offset>,
+    searches: usize,
+}
+
+fn reader() -> ReaderId {
+    ReaderId::of("app", "10.0.0.1")
+}
+
+fn member(id: &str) -> Option<Owner> {
+    Some(Owner { member_id: id.into(), start_rule: StartRule::FirstFetchOf(reader()) })
+}
+
+impl World {
+    fn with_records(count: usize) -> Self {
+        Self {
+            table: Table::default(),
+            seconds: 0,
+            partition: TopicIdPartition { topic_id: Default::default(), partition: 0 },
+            log_start: 0,
+            slots: vec![Slot::Record; count],
+            has_leader: true,
+            has_time_to_search: true,
+            commit: None,
+            owner: member("a"),
+            fetches: BTreeMap::new(),
+            searches: 0,
+        }
+    }
+
+    fn now(&self) -> Now {
+        Now { monotonic_ms: MonotonicMs::new(self.seconds * 1_000), wall_ms: self.seconds * 1_000 }
+    }
+
+    fn end(&self) -> Offset {
+        Offset::try_from(self.slots.len()).expect("a short log")
+    }
+
+    fn commit(&mut self, offset: Offset) {
+        self.commit = Some(Commit { offset, done_after: 0 });
+    }
+
+    fn observation(&self) -> GroupObservation {
+        let observation = Observation {
+            partition: self.partition,
+            topic: "orders".into(),
+            commit: self.commit,
+            owner: self.owner.clone(),
+            log: self.has_leader.then(|| LogRange { start: self.log_start, end: self.end() }),
+        };
+        let has_row = self.commit.is_some() || self.owner.is_some();
+        let partitions = Vec::from_iter(has_row.then_some(observation));
+        GroupObservation { group_id: GROUP.into(), members: self.owner.iter().count(), partitions }
+    }
+
+    /// Each record is dated at the second of its offset.
+    fn search(&self, from: Offset) -> SearchResult {
+        for (offset, slot) in (0..).zip(&self.slots) {
+            if offset >= from && *slot != Slot::Nothing {
+                let place = Some(RecordPlace { offset, is_unstable: *slot == Slot::Open });
+                return SearchResult { record: NextRecord::Dated(offset * 1_000), place };
+            }
+        }
+        NextRecord::NoneBefore(self.end()).into()
+    }
+
+    /// Lets time pass, updates the table, and returns the row if it is shown.
+    fn row_after(&mut self, seconds: i64) -> Option<PartitionLag> {
+        self.seconds += seconds;
+        let now = self.now();
+        let group_ids = [GROUP.into()];
+
+        let update = self.table.begin_update();
+        self.table.observe(update, self.observation(), now);
+        for inquiry in self.table.origin_inquiries(&group_ids) {
+            let fetches = self.fetches.iter().map(|(seconds, offset)| FirstFetch {
+                reader: reader(),
+                topic_id: (0, 0),
+                partition: 0,
+                offset: *offset,
+                age_ms: (self.seconds - seconds) * 1_000,
+            });
+            self.table.take_first_fetches(&inquiry, &Vec::from_iter(fetches), now);
+        }
+        if self.has_time_to_search {
+            for search in self.table.searches(&group_ids, now) {
+                self.searches += 1;
+                self.table.take_search(&search, self.search(search.from), now);
+            }
+        }
+        self.table.end_survey(update, |_| false, now);
+
+        self.table.group(GROUP, now)?.topics.pop()?.partitions.pop()
+    }
+
+    fn after(&mut self, seconds: i64) -> PartitionLag {
+        self.row_after(seconds).expect("a row")
+    }
+
+    fn is_problem(&self) -> bool {
+        !self.table.stuck_groups(STUCK_PROBLEM_MS, self.now()).is_empty()
+    }
+}
+
+#[test]
+fn the_lag_counts_from_the_next_record_that_can_be_read() {
+    let mut world = World::with_records(100);
+    world.commit(5);
+    assert_eq!(world.after(0).lag, Some(95));
+
+    world.log_start = 40;
+    assert_eq!(world.after(5).lag, Some(60), "records were deleted");
+
+    world.slots[40..90].fill(Slot::Nothing);
+    assert_eq!(world.after(300).lag, Some(10), "records were compacted");
+
+    world.commit(100);
+    world.slots.extend([Slot::Nothing; 3]);
+    let row = world.after(5);
+    assert_eq!((row.lag, row.age_ms, row.waited_ms), (Some(0), Some(0), None), "only markers follow");
+
+    world.slots.truncate(101);
+    world.after(5);
+    world.slots.push(Slot::Record);
+    assert_eq!(world.after(5).lag, Some(1), "the log was truncated and has grown again");
+
+    world.commit(Offset::MAX);
+    assert_eq!(world.after(5).lag, Some(0));
+}
+
+#[test]
+fn a_consumer_that_progresses_is_never_stuck() {
+    for backlog in [0, 10_000] {
+        for burst_period in [1, 7, 500] {
+            for commit_period in [1, 6, 11] {
+                let mut world = World::with_records(backlog);
+                world.fetches.insert(0, 0);
+                for step in 1..1_200 {
+                    if step % burst_period == 0 {
+                        world.slots.extend([Slot::Record, Slot::Record, Slot::Nothing]);
+                    }
+                    let from = world.commit.map_or(0, |commit| commit.offset);
+                    if let Some(place) = world.search(from).place.filter(|_| step % commit_period == 0) {
+                        world.commit(place.offset + 1);
+                    }
+                    let row = world.after(5);
+                    assert!(!row.is_stuck(STUCK_SUSPICION_MS), "{backlog} {burst_period} {commit_period}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_consumer_that_fails_on_a_record_is_stuck_with_or_without_a_commit() {
+    for commit in [None, Some(Commit { offset: 3, done_after: 0 })] {
+        let mut world = World::with_records(10);
+        world.commit = commit;
+        world.fetches.insert(0, 3);
+        for step in 0..=120 {
+            // Neither new records nor deleted ones are progress.
+            world.slots.push(Slot::Record);
+            world.log_start = step / 2;
+            let row = world.after(if step == 0 { 0 } else { 5 });
+            assert_eq!(row.waited_ms, Some(step * 5_000));
+            assert_eq!(row.is_stuck(STUCK_SUSPICION_MS), step >= 12);
+            assert_eq!(world.is_problem(), step == 120);
+        }
+
+        world.commit(61);
+        assert_eq!(world.after(5).waited_ms, Some(0));
+    }
+}
+
+#[test]
+fn a_wait_survives_restarts_of_the_consumer_but_does_not_grow_without_it() {
+    for commit in [None, Some(Commit { offset: 0, done_after: 0 })] {
+        let mut world = World::with_records(10);
+        world.commit = commit;
+        for life in 0..20 {
+            world.owner = member(&life.to_string());
+            world.fetches.insert(world.seconds + 200, 0);
+            assert_eq!(world.after(200).waited_ms, Some(life * 30_000));
+            world.after(30);
+            assert_eq!(world.is_problem(), life == 19);
+
+            world.owner = None;
+            let row = world.row_after(5);
+            assert_eq!(row.map(|row| row.waited_ms), commit.map(|_| None));
+        }
+    }
+}
+
+#[test]
+fn an_open_transaction_is_lag_but_no_wait() {
+    for (outcome, lag, waited_ms) in [(Slot::Record, 2, Some(0)), (Slot::Nothing, 0, None)] {
+        let mut world = World::with_records(1);
+        world.commit(1);
+        world.slots.extend([Slot::Nothing, Slot::Open]);
+        world.after(0);
+        let row = world.after(900);
+        assert_eq!((row.lag, row.is_blocked, row.waited_ms), (Some(1), true, None));
+
+        world.slots[2] = outcome;
+        world.slots.push(Slot::Nothing);
+        let row = world.after(5);
+        assert_eq!((row.lag, row.is_blocked, row.waited_ms), (Some(lag), false, waited_ms));
+    }
+}
+
+#[test]
+fn offsets_that_were_not_searched_are_no_wait() {
+    let mut world = World::with_records(1);
+    world.commit(1);
+    world.slots.push(Slot::Nothing);
+    world.has_time_to_search = false;
+    world.after(0);
+    assert_eq!(world.after(900).lag, Some(1));
+
+    world.slots.push(Slot::Record);
+    world.has_time_to_search = true;
+    assert_eq!(world.after(5).waited_ms, Some(0));
+}
+
+#[test]
+fn a_partition_without_a_leader_keeps_its_lag_for_a_while_and_pauses_its_wait() {
+    let mut world = World::with_records(10);
+    world.commit(5);
+    world.after(0);
+    world.after(20);
+
+    world.has_leader = false;
+    let row = world.after(30);
+    assert_eq!((row.lag, row.end, row.waited_ms), (Some(5), None, None));
+    assert_eq!(world.after(900).lag, None);
+
+    world.has_leader = true;
+    assert_eq!(world.after(5).waited_ms, Some(20_000));
+}
+
+#[test]
+fn without_a_commit_the_lag_counts_from_the_first_fetch_of_the_member() {
+    // The table was last updated at second 100, and sees the assignment at second 105.
+    for (fetches, lag, why) in [
+        (vec![], 0, "it counts from the assignment"),
+        (vec![(102, 0)], 50, "it began at the start"),
+        (vec![(102, 20)], 30, "it began at the end of that time"),
+        (vec![(10, 20), (102, 0)], 50, "another consumer began earlier"),
+        (vec![(102, 0), (200, 50)], 50, "another consumer began later"),
+        (vec![(102, 20), (103, 0)], 30, "another consumer began at the same time"),
+        (vec![(10, 0), (200, 20)], 30, "it began late"),
+        (vec![(10, 20)], 30, "the coordinator has moved"),
+    ] {
+        let mut world = World::with_records(50);
+        world.owner = None;
+        world.row_after(100);
+
+        world.owner = member("a");
+        for _ in 0..100 {
+            world.fetches.extend(fetches.iter().copied().filter(|(at, _)| *at <= world.seconds + 5));
+            world.after(5);
+        }
+        assert_eq!(world.after(0).lag, Some(lag), "{why}");
+        assert_eq!(world.table.origin_inquiries(&[GROUP.into()]), [], "{why}");
+
+        world.slots.push(Slot::Record);
+        assert_eq!(world.after(5).lag, Some(lag + 1), "{why}");
+    }
+}
+
+#[test]
+fn a_share_group_lags_by_what_it_has_not_finished() {
+    let mut world = World::with_records(9);
+    world.slots.push(Slot::Nothing);
+    for (start_rule, lag) in [(StartRule::LogStart, 10), (StartRule::LogEnd, 0)] {
+        world.owner = Some(Owner { member_id: "a".into(), start_rule });
+        assert_eq!(world.after(5).lag, Some(lag));
+    }
+    for (done_after, lag) in [(0, 5), (4, 1), (5, 0)] {
+        world.commit = Some(Commit { offset: 5, done_after });
+        assert_eq!(world.after(5).lag, Some(lag));
+    }
+}
+
+#[test]
+fn a_record_is_read_once_for_each_commit_and_its_age_stands_in_until_then() {
+    let mut world = World::with_records(100);
+    world.commit(5);
+    assert_eq!(world.after(10).age_ms, Some(5_000));
+    assert_eq!((world.after(10).age_ms, world.searches), (Some(15_000), 1));
+
+    world.has_time_to_search = false;
+    world.commit(90);
+    assert_eq!(world.after(10).age_ms, Some(15_000));
+    world.commit(0);
+    assert_eq!(world.after(10).age_ms, None, "the offset was reset");
+
+    world.has_time_to_search = true;
+    world.commit(90);
+    assert_eq!(world.after(10).age_ms, Some(0), "it is dated in the future");
+}
+
+#[test]
+fn a_recreated_topic_has_no_history() {
+    let mut world = World::with_records(10);
+    world.commit(0);
+    world.after(0);
+    world.after(900);
+    assert!(world.is_problem());
+
+    world.partition.topic_id = "00000000-0000-0000-0000-000000000001".parse().expect("an id");
+    assert_eq!(world.after(5).waited_ms, Some(0));
+    assert!(!world.is_problem());
+}
+
+#[test]
+fn a_slow_update_replaces_no_newer_facts_and_drops_only_groups_that_are_gone() {
+    let mut world = World::with_records(10);
+    let now = world.now();
+    world.commit(1);
+    let slow_update = world.table.begin_update();
+    let old_facts = world.observation();
+    world.commit(2);
+    world.after(0);
+
+    world.table.observe(slow_update, old_facts, now);
+    world.table.end_survey(slow_update, |_| false, now);
+    assert_eq!(world.table.group(GROUP, now).expect("the group").topics[0].lag(), Some(8));
+
+    for may_exist in [true, false] {
+        let update = world.table.begin_update();
+        world.table.end_survey(update, |_| may_exist, now);
+        assert_eq!(world.table.group(GROUP, now).is_some(), may_exist);
+    }
+}
+
+#[test]
+fn a_member_and_its_connection_are_the_same_reader() {
+    assert_eq!(reader(), ReaderId::of("app", "/10.0.0.1"));
+    assert_ne!(reader(), ReaderId::of("app", "10.0.0.2"));
+}

@@ -1,0 +1,142 @@
+//! The partitions that a group is assigned or has committed, in the same form for every type of group.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use super::any_group::{Group, ListedGroup};
+use super::classic::ClassicGroup;
+use super::consumer::ConsumerGroup;
+use super::consumer::consumer_protocol::assigned_partitions;
+use super::core::GroupCore;
+use super::offsets::TopicIds;
+use super::share::ShareGroup;
+use super::streams::StreamsGroup;
+use klamm_base::types::{Offset, TopicIdPartition};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Claimant {
+    pub member_id: Arc<str>,
+    pub client_id: Arc<str>,
+    pub client_host: Arc<str>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Claim {
+    /// Always `None` in a share group, whose offsets the share coordinators have.
+    pub committed: Option<Offset>,
+    /// Index in [`GroupClaims::members`] of a member that is assigned the partition.
+    pub member: Option<usize>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupClaims {
+    pub listed: ListedGroup,
+    pub is_share: bool,
+    pub members: Vec<Claimant>,
+    /// A client can name partitions that do not exist.
+    pub partitions: BTreeMap<TopicIdPartition, Claim>,
+}
+
+impl GroupCore {
+    /// `None` if there is no such group.
+    pub fn claims(&self, group_id: &str, id_of: TopicIds<'_>) -> Option<GroupClaims> {
+        let group = self.groups.get(group_id)?;
+        let mut claims = GroupClaims {
+            listed: group.listed(),
+            is_share: matches!(group, Group::Share(_)),
+            members: Vec::new(),
+            partitions: BTreeMap::new(),
+        };
+
+        for (partition, offset) in self.offsets.current(group_id, id_of) {
+            claims.partitions.insert(partition, Claim { committed: Some(offset), member: None });
+        }
+        match group {
+            Group::Classic(group) => claims.add_classic(group, id_of),
+            Group::Consumer(group) => claims.add_consumer(group),
+            Group::Share(group) => claims.add_share(group),
+            Group::Streams(group) => claims.add_streams(group, id_of),
+        }
+        Some(claims)
+    }
+
+    pub(super) fn all_claims(&self, id_of: TopicIds<'_>) -> Vec<GroupClaims> {
+        self.groups.keys().filter_map(|group_id| self.claims(group_id, id_of)).collect()
+    }
+}
+
+impl GroupClaims {
+    /// Returns the member's index.
+    fn add_member(&mut self, member_id: &Arc<str>, client_id: &Arc<str>, client_host: &Arc<str>) -> usize {
+        self.members.push(Claimant {
+            member_id: Arc::clone(member_id),
+            client_id: Arc::clone(client_id),
+            client_host: Arc::clone(client_host),
+        });
+        self.members.len() - 1
+    }
+
+    fn assign<'a>(&mut self, member: usize, topic_id: Uuid, partitions: impl IntoIterator<Item = &'a i32>) {
+        for partition in partitions {
+            let key = TopicIdPartition { topic_id, partition: *partition };
+            self.partitions.entry(key).or_default().member = Some(member);
+        }
+    }
+
+    fn add_classic(&mut self, group: &ClassicGroup, id_of: TopicIds<'_>) {
+        if !group.uses_consumer_protocol() {
+            return;
+        }
+        for member in group.members.values() {
+            let index = self.add_member(&member.member_id, &member.client_id, &member.client_host);
+            for topic in assigned_partitions(&member.assignment).unwrap_or_default() {
+                if let Some(topic_id) = id_of(&topic.topic) {
+                    self.assign(index, topic_id, &topic.partitions);
+                }
+            }
+        }
+    }
+
+    fn add_consumer(&mut self, group: &ConsumerGroup) {
+        for member in group.members.values() {
+            let metadata = &member.metadata;
+            let index = self.add_member(&member.member_id, &metadata.client_id, &metadata.client_host);
+            for (topic_id, epochs) in member.current.assigned.iter().chain(member.current.revoking.iter()) {
+                self.assign(index, *topic_id, epochs.keys());
+            }
+        }
+    }
+
+    fn add_share(&mut self, group: &ShareGroup) {
+        for (topic_id, topic) in &group.state_partitions.initialized {
+            for partition in &topic.partitions {
+                let key = TopicIdPartition { topic_id: *topic_id, partition: *partition };
+                self.partitions.entry(key).or_default();
+            }
+        }
+        for member in group.members.values() {
+            let metadata = &member.metadata;
+            let index = self.add_member(&member.member_id, &metadata.client_id, &metadata.client_host);
+            for (topic_id, partitions) in member.current.assigned.iter() {
+                self.assign(index, *topic_id, partitions);
+            }
+        }
+    }
+
+    /// A member reads the source topics of its active tasks.
+    fn add_streams(&mut self, group: &StreamsGroup, id_of: TopicIds<'_>) {
+        let Some(topology) = &group.topology else { return };
+        for member in group.members.values() {
+            let metadata = &member.metadata;
+            let index = self.add_member(&member.member_id, &metadata.client_id, &metadata.client_host);
+            for (id, tasks) in member.current.assigned.active.iter().chain(&member.current.revoking.active) {
+                let Some(subtopology) = topology.subtopologies.get(id) else { continue };
+                for topic_id in subtopology.all_source_topics().filter_map(|topic| id_of(topic)) {
+                    self.assign(index, topic_id, tasks.keys());
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Turns what the group coordinator and the share coordinators know of groups into observations for the table.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use crate::node::BrokerHandles;
+use crate::node::share_offsets::{self, Summaries};
+use klamm_activity::positions::{Commit, GroupObservation, Observation, Owner, ReaderId, StartRule};
+use klamm_coordinator::group::claims::{Claimant, GroupClaims};
+use klamm_coordinator::share_state::types::{StateSummary, UNINITIALIZED_START_OFFSET};
+use klamm_metadata::{Image, TopicImage};
+use klamm_share_partition::OffsetReset;
+
+/// Number of share groups that are read at once.
+const CONCURRENT_SHARE_GROUPS: usize = 64;
+
+#[derive(Default)]
+pub(super) struct Observed {
+    /// They lack the ranges of the logs.
+    pub(super) groups: Vec<GroupObservation>,
+    /// Share groups whose state could not be read in time.
+    pub(super) silent: BTreeSet<Arc<str>>,
+}
+
+pub(super) async fn groups(
+    broker: &BrokerHandles,
+    image: &Image,
+    groups: Vec<GroupClaims>,
+    limit: Duration,
+) -> Observed {
+    let mut observed = Observed::default();
+    let mut share_groups = Vec::new();
+    for claims in groups {
+        let group = observation(broker, image, &claims);
+        if claims.is_share {
+            share_groups.push(group);
+        } else {
+            observed.groups.push(group);
+        }
+    }
+
+    let states = read_share_states(broker, &share_groups, limit).await;
+    for mut group in share_groups {
+        let Some(states) = states.get(&group.group_id).filter(|read| read.len() == group.partitions.len())
+        else {
+            observed.silent.insert(group.group_id);
+            continue;
+        };
+        for one in &mut group.partitions {
+            one.commit =
+                states.get(&(one.partition.topic_id, one.partition.partition)).and_then(share_commit);
+        }
+        group.partitions.retain(|one| one.commit.is_some() || one.owner.is_some());
+        observed.groups.push(group);
+    }
+    observed
+}
+
+fn observation(broker: &BrokerHandles, image: &Image, claims: &GroupClaims) -> GroupObservation {
+    let owners: Vec<Owner> = claims.members.iter().map(|member| owner(broker, claims, member)).collect();
+
+    let mut partitions = Vec::with_capacity(claims.partitions.len());
+    let mut topic: Option<&Arc<TopicImage>> = None;
+    for (partition, claim) in &claims.partitions {
+        if topic.is_none_or(|topic| topic.id != partition.topic_id) {
+            topic = image.topics.by_id(partition.topic_id);
+        }
+        let Some(topic) = topic.filter(|topic| topic.partition(partition.partition).is_some()) else {
+            continue;
+        };
+        partitions.push(Observation {
+            partition: *partition,
+            topic: Arc::clone(&topic.name),
+            commit: claim.committed.map(|offset| Commit { offset, done_after: 0 }),
+            owner: claim.member.and_then(|index| owners.get(index)).cloned(),
+            log: None,
+        });
+    }
+
+    let group_id = Arc::clone(&claims.listed.group_id);
+    GroupObservation { group_id, members: claims.listed.members, partitions }
+}
+
+fn owner(broker: &BrokerHandles, claims: &GroupClaims, member: &Claimant) -> Owner {
+    let start_rule = if claims.is_share {
+        // The start offset is stored with the first acknowledgement or lock timeout.
+        match broker.shares.settings(&claims.listed.group_id).reset {
+            OffsetReset::Earliest => StartRule::LogStart,
+            OffsetReset::Latest | OffsetReset::ByDuration(_) => StartRule::LogEnd,
+        }
+    } else {
+        StartRule::FirstFetchOf(ReaderId::of(&member.client_id, &member.client_host))
+    };
+    Owner { member_id: Arc::clone(&member.member_id), start_rule }
+}
+
+async fn read_share_states(
+    broker: &BrokerHandles,
+    groups: &[GroupObservation],
+    limit: Duration,
+) -> BTreeMap<Arc<str>, Summaries> {
+    let mut requests = Vec::new();
+    for group in groups {
+        let group_id = Arc::clone(&group.group_id);
+        let partitions: Vec<(Uuid, i32)> =
+            group.partitions.iter().map(|one| (one.partition.topic_id, one.partition.partition)).collect();
+        requests.push(async move {
+            let states = share_offsets::summaries(broker, &group_id, partitions).await;
+            (group_id, states)
+        });
+    }
+    stream::iter(requests).buffer_unordered(CONCURRENT_SHARE_GROUPS).take_until(sleep(limit)).collect().await
+}
+
+/// `None` if the group has not begun to read.
+fn share_commit(state: &StateSummary) -> Option<Commit> {
+    let done_after = i64::from(state.delivery_complete_count.max(0));
+    (state.start_offset != UNINITIALIZED_START_OFFSET)
+        .then_some(Commit { offset: state.start_offset, done_after })
+}

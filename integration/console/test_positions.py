@@ -1,0 +1,208 @@
+"""Every view tells the same of real consumers, while the lab's clock runs through eleven minutes."""
+
+from __future__ import annotations
+
+import re
+from contextlib import ExitStack, closing
+from dataclasses import dataclass, field
+
+import pytest
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, ShareConsumer, TopicPartition
+from nodes import TIMEOUT, Node, until
+from scenes import diagnoses, empty_broker
+
+PARTITIONS = 2
+BACKLOG = 40
+ROUND_SECONDS = 55
+ROUNDS = 12
+
+
+def lab(node: Node, path: str, line: str) -> int:
+    return node.request(f"/lab/clusters/main/{path}", line).status
+
+
+def exported(node: Node) -> tuple[dict[str, int], int]:
+    """The lag of each group, and the number of problems that the alert on stuck groups sees."""
+    text = node.request("/metrics").text
+    lags: dict[str, int] = {}
+    for group, lag in re.findall(r'^kafka_consumergroup_lag\{consumergroup="([^"]+)".* (\d+)$', text, re.MULTILINE):
+        lags[group] = lags.get(group, 0) + int(lag)
+    return lags, int(re.findall(r'^klamm_problems\{kind="stuck_group".* (\d+)$', text, re.MULTILINE)[0])
+
+
+def assert_views(node: Node, lags: dict[str, int], failing: set[str], seconds: int) -> None:
+    """The failing groups have waited for `seconds`, and for the little real time that the test takes."""
+    until(lambda: exported(node)[0], lambda found: found == lags)
+    assert {row["id"]: row["lag"] for row in node.get("/groups")["groups"]} == lags
+    for group, lag in lags.items():
+        assert node.get(f"/groups/{group}")["lag"] == lag, group
+        if group not in failing or seconds >= 60:
+            assert ("stuck_partition" in diagnoses(node, group)) == (group in failing), (group, seconds)
+
+    named = set(re.findall(r"([\w-]+) at offset \d+ of", node.tool("doctor")))
+    assert named <= failing
+    if seconds >= 600:
+        assert (named, exported(node)[1]) == (failing, 1)
+
+
+def assert_charts(node: Node, lags: dict[str, int]) -> None:
+    def last_points() -> dict[str, int]:
+        return {row["id"]: row["lag_history"][-1][1] for row in node.get("/groups")["groups"] if row["lag_history"]}
+
+    until(last_points, lambda found: found == lags)
+
+
+@dataclass
+class Application:
+    """A consumer that commits each record, as some do: the offset after it, which may be that of a marker."""
+
+    consumer: Consumer
+    # Where it starts in each partition.
+    starts: list[int]
+    # The offset in partition 0 on which it fails.
+    fails_at: int | None = None
+    received: dict[int, list[int]] = field(default_factory=lambda: {index: [] for index in range(PARTITIONS)})
+
+    def poll(self) -> None:
+        for record in self.consumer.consume(500, 0.02):
+            assert record.error() is None, record.error()
+            self.received[record.partition()].append(record.offset())
+
+    def process(self, last_offsets: list[int], limit: int | None = None) -> None:
+        """Receives the records up to these offsets, and processes up to `limit` of each partition."""
+        for partition, last in enumerate(last_offsets):
+            queue = self.received[partition]
+            until(lambda queue=queue, last=last: self.poll() or last in queue)
+            if partition == 0 and self.fails_at is not None:
+                queue = [offset for offset in queue if offset < self.fails_at]
+            if done := queue[:limit]:
+                self.consumer.commit(offsets=[TopicPartition("orders", partition, done[-1] + 1)], asynchronous=False)
+                if limit:
+                    del self.received[partition][:limit]
+
+
+def readable_offsets(auditor: Consumer, partition: int) -> tuple[list[int], int]:
+    """Reads a partition as a client does, and returns the offsets of its records and its end."""
+    auditor.assign([TopicPartition("orders", partition, OFFSET_BEGINNING)])
+    offsets = []
+    while not (record := auditor.poll(TIMEOUT)).error():
+        offsets.append(record.offset())
+    assert record.error().code() == KafkaError._PARTITION_EOF
+    return offsets, record.offset()
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_healthy_slow_failing_and_absent_consumers(protocol):
+    with empty_broker() as node, ExitStack() as stack:
+        node.seed(topics={"orders": PARTITIONS}, groups={"absent": {"orders": "start"}})
+        producer = node.producer("shop", transactional_id="shop")
+        producer.init_transactions(TIMEOUT)
+
+        def connect(group: str, **config: object) -> Consumer:
+            base = {"group.id": group, "client.id": group, "enable.auto.commit": False, "fetch.wait.max.ms": 20}
+            return stack.enter_context(closing(Consumer({**node.client_config(), **base, **config})))
+
+        def write(count: int, commits: bool = True) -> None:
+            producer.begin_transaction()
+            for number in range(count * PARTITIONS):
+                producer.produce("orders", "x", partition=number % PARTITIONS)
+            producer.flush(TIMEOUT)
+            (producer.commit_transaction if commits else producer.abort_transaction)(TIMEOUT)
+            assert lab(node, "wait", "transaction shop is over") == 204
+
+        def start(
+            group: str, topic: str = "orders", reset: str = "earliest", fails_at: int | None = None
+        ) -> Application:
+            consumer = connect(group, **{"group.protocol": protocol, "auto.offset.reset": reset})
+            consumer.subscribe([topic])
+            return Application(consumer, [BACKLOG + 1 if reset == "latest" else 0] * PARTITIONS, fails_at)
+
+        write(BACKLOG)
+        applications = {
+            "healthy": start("healthy"),
+            "slow": start("slow"),
+            "latest": start("latest", reset="latest"),
+            "failing": start("failing", fails_at=7),
+            "failing-first": start("failing-first", fails_at=0),
+            "failing-pattern": start("failing-pattern", topic="^ord.*", fails_at=7),
+        }
+        failing = {group for group, application in applications.items() if application.fails_at is not None}
+        for group, application in applications.items():
+            application.poll()
+            fetches = f"/lab/clusters/main/requests?client={group}"
+            until(lambda one=application, path=fetches: one.poll() or '"Fetch"' in node.request(path).text)
+        auditor = connect("auditor", **{"enable.partition.eof": True})
+        absent = connect("absent")
+
+        for number in range(ROUNDS):
+            # Bursts, between which only markers and aborted records arrive.
+            if number > 2:
+                write(30 if number % 4 == 0 else 1, commits=number % 2 == 0)
+            if number == 9:
+                assert lab(node, "events", "delete-records topic=orders partition=1 before=5") == 204
+
+            logs = [readable_offsets(auditor, partition) for partition in range(PARTITIONS)]
+            last_offsets = [offsets[-1] for offsets, _ in logs]
+            lags = {}
+            for group, application in [*applications.items(), ("absent", Application(absent, [0] * PARTITIONS))]:
+                if group != "absent" and last_offsets[0] >= application.starts[0]:
+                    application.process(last_offsets, 1 if group == "slow" else None)
+                partitions = [TopicPartition("orders", partition) for partition in range(PARTITIONS)]
+                commits = application.consumer.committed(partitions, TIMEOUT)
+                lags[group] = 0
+                for commit, begin, (offsets, end) in zip(commits, application.starts, logs, strict=True):
+                    position = commit.offset if commit.offset >= 0 else begin
+                    lags[group] += end - next((offset for offset in offsets if offset >= position), end)
+
+            assert lags["healthy"] == lags["latest"] == 0 < lags["slow"]
+            assert_views(node, lags, failing, number * ROUND_SECONDS)
+            for group in lags.keys() - {"latest"}:
+                assert (lab(node, "wait?timeout=0s", f"group {group} has no lag") == 204) == (lags[group] == 0), group
+            if number < ROUNDS - 1:
+                assert lab(node, "clock", f"forward {ROUND_SECONDS}s") == 200
+
+        assert_charts(node, lags)
+        members = {row["id"]: row["member_count"] for row in node.get("/groups")["groups"]}
+        assert members == {**dict.fromkeys(applications, 1), "absent": 0}
+        for row in node.get("/groups/slow")["partitions"]:
+            assert [(member["client_id"], member["host"]) for member in row["members"]] == [("slow", "127.0.0.1")]
+
+
+def test_a_share_consumer_is_stuck_only_if_it_stops_acknowledging():
+    with empty_broker() as node, ExitStack() as stack:
+        node.seed(topics={"jobs": 1})
+        producer = node.producer("shop")
+        consumers = {}
+        for group in ("healthy", "hanging"):
+            node.tool("configs", "--alter", "--group", group, "--add-config", "share.auto.offset.reset=earliest")
+            consumers[group] = ShareConsumer({**node.client_config(), "group.id": group})
+            stack.callback(consumers[group].close)
+            consumers[group].subscribe(["jobs"])
+
+        def work(group: str, last: int) -> None:
+            until(lambda: last in [record.offset() for record in consumers[group].poll(0.2)])
+            consumers[group].commit_sync()
+
+        def lag_by_api(group: str) -> int:
+            header, row = node.tool("share-groups", "--describe", "--group", group).strip().splitlines()
+            return int(row.split()[header.split().index("LAG")])
+
+        producer.produce("jobs", "x")
+        for group in consumers:
+            producer.flush(TIMEOUT)
+            work(group, 0)
+
+        for number in range(ROUNDS):
+            for _ in range(20):
+                producer.produce("jobs", "x")
+            assert producer.flush(TIMEOUT) == 0
+            work("healthy", 20 * (number + 1))
+
+            lags = {group: lag_by_api(group) for group in consumers}
+            assert lags["healthy"] == 0 < lags["hanging"]
+            assert_views(node, lags, {"hanging"}, number * ROUND_SECONDS)
+            if number < ROUNDS - 1:
+                assert lab(node, "clock", f"forward {ROUND_SECONDS}s") == 200
+
+        assert_charts(node, lags)
+        assert [lab(node, "wait?timeout=0s", f"group {group} has no lag") for group in consumers] == [204, 408]
