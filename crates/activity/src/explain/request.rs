@@ -82,6 +82,10 @@ pub fn explain(failed: &Failed<'_>) -> Explanation {
     let error = error::name(failed.code);
     let mut explanation =
         Explanation { error, cause: failed.told(), fix: String::new(), is_fix_private: false };
+    if failed.code == ErrorCode::IllegalSaslState {
+        "The client tried to log in with SASL, which this connection does not expect."
+            .clone_into(&mut explanation.cause);
+    }
     failed.about_topics(&mut explanation);
     failed.about_groups(&mut explanation);
     failed.about_transactions(&mut explanation);

@@ -14,14 +14,12 @@ use crate::ui::format::{count, duration, number, size, time};
 use crate::ui::layout::Section;
 use crate::ui::{self, Paging, Tone};
 use crate::visit::Visit;
-use klamm_activity::requests::{FOLLOW_MS, LoggedRequest, RequestFilter, RequestKinds};
+use klamm_activity::requests::{FOLLOW_MS, LoggedRequest, RequestFilter, RequestKinds, SHOWN_MAX};
 use klamm_activity::{Query, Report};
 use klamm_base::types::{NodeId, TimestampMs};
 use klamm_security::acl::{CLUSTER, Operation, ResourceType};
 
-/// Number of refusals above the requests.
-const REFUSALS_SHOWN: usize = 3;
-/// Age up to which a refusal is shown there.
+/// Age up to which a refusal is shown above the requests.
 const REFUSAL_AGE_MAX_MS: i64 = 15 * 60_000;
 
 /// A request with the node that received it.
@@ -40,8 +38,10 @@ struct Requests {
     since_ms: Option<TimestampMs>,
     /// Number of heartbeats and empty fetches that are left out.
     idle: usize,
-    /// Nodes keep refusals at all times, so these may be older than the recording.
-    refusals: Vec<Refused>,
+    /// The latest one. Nodes keep refusals at all times, so it may be older than the recording.
+    refusal: Option<Refused>,
+    /// Number of different recent refusals.
+    refusals: usize,
     #[serde(flatten)]
     paging: Paging,
     sees_all_users: bool,
@@ -80,13 +80,16 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
         html! {
             (heading)
             (ui::filter(visit, "Filter by client, API, topic, group or error", &controls))
-            (ui::live(visit, &html! { (refusal_card(visit, &data.refusals)) (request_card(visit, &data)) }))
+            (ui::live(visit, &html! { (refusal_card(visit, &data)) (request_card(visit, &data)) }))
         }
     }))
 }
 
 fn collect(visit: &Visit, reports: Vec<Report>) -> Result<Requests> {
-    let refusals = recent_refusals(visit, &reports);
+    let mut recent = recent_refusals(visit, &reports);
+    let refusals = recent.len();
+    recent.truncate(1);
+    look_up_topics(visit, &mut recent);
     let sees_all_users = reports.iter().all(|report| report.sees_all_users);
 
     let mut requests = Vec::new();
@@ -109,10 +112,10 @@ fn collect(visit: &Visit, reports: Vec<Report>) -> Result<Requests> {
     // A stable sort keeps each node's order within a millisecond.
     requests.sort_by_key(|received| Reverse(received.request.at_ms));
     let paging = Paging::cut(visit, &mut requests)?;
-    Ok(Requests { requests, since_ms, idle, refusals, paging, sees_all_users })
+    Ok(Requests { requests, since_ms, idle, refusal: recent.pop(), refusals, paging, sees_all_users })
 }
 
-/// The latest refusals that pass the page's filters.
+/// The recent refusals that pass the page's filters, the latest first.
 fn recent_refusals(visit: &Visit, reports: &[Report]) -> Vec<Refused> {
     let oldest_ms = visit.now_ms() - REFUSAL_AGE_MAX_MS;
     let mut refusals = nodes::refusals(reports);
@@ -120,21 +123,19 @@ fn recent_refusals(visit: &Visit, reports: &[Report]) -> Vec<Refused> {
         let is_of_client = visit.form.get("client").is_none_or(|id| id == refused.refusal.client_id);
         is_of_client && refused.refusal.last_ms >= oldest_ms && refused.passes_filter(visit)
     });
-    refusals.truncate(REFUSALS_SHOWN);
-    look_up_topics(visit, &mut refusals);
     refusals
 }
 
-fn refusal_card(visit: &Visit, refusals: &[Refused]) -> Markup {
+fn refusal_card(visit: &Visit, data: &Requests) -> Markup {
     let wanted = visit.form.get("client").unwrap_or(visit.form.text("q"));
     html! {
-        @if !refusals.is_empty() {
+        @if data.refusal.is_some() {
             section.card {
                 div.card-head {
-                    h2 { "Latest refusals" }
-                    div.actions { a href=(url("/refused", &[("q", wanted)])) { "All refused requests" } }
+                    h2 { "Latest refusal" }
+                    div.actions { a href=(url("/refused", &[("q", wanted)])) { "All refusals" @if data.refusals > 1 { " (" (number(data.refusals)) " recent)" } } }
                 }
-                (refusal_table(refusals, visit.now_ms()))
+                (refusal_table(data.refusal.as_slice(), visit.now_ms()))
             }
         }
     }
@@ -146,9 +147,9 @@ fn request_card(visit: &Visit, data: &Requests) -> Markup {
             div.pager {
                 span {
                     @if let Some(since_ms) = data.since_ms {
-                        "Recording since " (time(since_ms)) ", and for " (duration(FOLLOW_MS)) " after you leave. "
+                        "Recording since " (time(since_ms)) ", until " (duration(FOLLOW_MS)) " after you leave."
                     }
-                    "The oldest requests of the busiest clients are dropped."
+                    @if data.paging.total >= SHOWN_MAX { " Only the latest requests are kept." }
                 }
                 @if data.idle > 0 {
                     a href=(visit.url(&[("show", "all"), ("page", "")])) { "Show " (count(data.idle, "idle request")) }
@@ -175,18 +176,17 @@ fn request_table(requests: &[Received]) -> Markup {
                 }
                 td.name { (request.about) @if !request.detail.is_empty() { small { (request.detail) } } }
                 td.name { (result(request)) }
-                td.name { (identity(&request.client_id, &request.host, &request.principal)) }
+                td.name { (identity(&request.client_id, &request.host, &request.principal)) small { "to node " (node) } }
                 td.number {
                     @if !request.api.is_empty() {
                         (took(request.took_us))
                         small { (size(request.request_bytes)) " in, " (size(request.response_bytes)) " out" }
                     }
                 }
-                td.number { (node) }
             }
         }
     };
-    ui::table("Requests", &["Request", "About", "Result", "Client", "#Duration", "#Node"], &rows)
+    ui::table("Requests", &["Request", "About", "Result", "Client", "#Duration"], &rows)
 }
 
 fn result(request: &LoggedRequest) -> Markup {
@@ -210,7 +210,7 @@ fn result(request: &LoggedRequest) -> Markup {
 
 fn took(took_us: u64) -> String {
     if took_us < 10_000 {
-        format!("{}.{} ms", took_us / 1_000, took_us % 1_000 / 100)
+        format!("{}.{:02} ms", took_us / 1_000, took_us % 1_000 / 10)
     } else {
         format!("{} ms", number(took_us / 1_000))
     }
