@@ -25,6 +25,11 @@ use klamm_security::authorizer::Requester;
 /// Client ids of the parts of a node that are Kafka clients.
 const OWN_IDS: [&str; 4] = [CONSOLE_CLIENT_ID, OWN_CLIENT_ID, klamm_registry_server::CLIENT_ID, "join"];
 
+/// True for the client ids of a node and of its parts.
+fn is_own_id(client_id: &str) -> bool {
+    is_of_node(client_id) || OWN_IDS.contains(&client_id) || client_id.parse::<i32>().is_ok()
+}
+
 /// The details of a connection that the console shows.
 #[derive(Debug, Default)]
 pub(in crate::api) struct Observed {
@@ -73,32 +78,33 @@ impl Connection {
         if self.is_internal() || self.is_in_process() {
             return true;
         }
-        let is_node = || {
-            let requester = Requester { principal: self.principal(), host: self.host() };
-            broker.access.as_ref().is_none_or(|access| {
-                let rule = access.decide(
-                    broker,
-                    requester,
-                    Operation::ClusterAction,
-                    (ResourceType::Cluster, CLUSTER),
-                );
-                access.is_dry_run() || rule.allows()
-            })
-        };
-        // Only a node or a super user can impersonate.
-        self.is_impersonating() && OWN_IDS.contains(&client_id) || self.claims_cluster(client_id) && is_node()
-    }
-
-    /// True if the client id and the software are those of a node, or of its console, registry or lab.
-    pub(super) fn claims_cluster(&self, client_id: &str) -> bool {
         let is_klamm = self.software.get().is_some_and(|(name, _)| name == "klamm");
         // Replica fetchers send no software name.
-        (is_klamm || self.software.get().is_none()) && is_of_node(client_id)
-            || is_klamm && (OWN_IDS.contains(&client_id) || client_id.parse::<i32>().is_ok())
+        let has_own_id =
+            is_klamm && is_own_id(client_id) || self.software.get().is_none() && is_of_node(client_id);
+        // Only a node or a super user can impersonate.
+        self.is_impersonating() && OWN_IDS.contains(&client_id)
+            || has_own_id && self.has_node_permission(broker)
+    }
+
+    /// Like [`Self::is_of_cluster`] for a successful step of a login. At that point, a node has no permissions yet, and
+    /// may not have named its software.
+    pub(super) fn is_login_of_cluster(&self, broker: &BrokerHandles, client_id: &str) -> bool {
+        self.software.get().is_none_or(|(name, _)| name == "klamm")
+            && is_own_id(client_id)
+            && (self.awaits_login() || self.has_node_permission(broker))
+    }
+
+    fn has_node_permission(&self, broker: &BrokerHandles) -> bool {
+        let Some(access) = &broker.access else { return true };
+        let requester = Requester { principal: self.principal(), host: self.host() };
+        let rule =
+            access.decide(broker, requester, Operation::ClusterAction, (ResourceType::Cluster, CLUSTER));
+        access.is_dry_run() || rule.allows()
     }
 
     /// True if the listener requires a SASL login, and that is not complete.
-    pub(super) fn awaits_login(&self) -> bool {
+    fn awaits_login(&self) -> bool {
         !self.is_authenticated() && !self.listener.security.mechanisms.is_empty()
     }
 

@@ -275,10 +275,9 @@ impl Trace {
             request.is_idle = false;
         }
 
-        // A node's connection has the permissions of a node only after its login.
-        let is_node_logging_in = request.errors.is_empty()
-            && self.connection.awaits_login()
-            && self.connection.claims_cluster(&self.client_id);
+        let is_node_logging_in = matches!(self.api, "ApiVersions" | "SaslHandshake" | "SaslAuthenticate")
+            && request.errors.is_empty()
+            && self.connection.is_login_of_cluster(&self.broker, &self.client_id);
         if self.is_forwarded
             || is_node_logging_in
             || self.connection.is_of_cluster(&self.broker, &self.client_id)
