@@ -153,7 +153,7 @@ fn membership_change(member_epoch: i32, topics: &[TopicName]) -> String {
 }
 
 /// Requests with a place for each partition: `Request |request| common place => topics [name id] partitions [index]`.
-macro_rules! by_partition {
+macro_rules! each_partition {
     ($($type:ident |$request:ident| $common:expr => $topics:ident [$name:ident $($id:ident)?] $partitions:ident [$($index:ident)?];)*) => {$(
         impl Targeted for $type {
             fn visit(&self, _: &BrokerHandles, visitor: &mut Visitor<'_>) {
@@ -162,7 +162,7 @@ macro_rules! by_partition {
                 for topic in &self.$topics {
                     let place = Place { topic: Some(topic.$name.as_str()), $(topic_id: topic.$id,)? ..common };
                     for partition in &topic.$partitions {
-                        visitor(Place { partition: Some(by_partition!(@index partition $($index)?)), ..place });
+                        visitor(Place { partition: Some(each_partition!(@index partition $($index)?)), ..place });
                     }
                 }
             }
@@ -172,7 +172,7 @@ macro_rules! by_partition {
     (@index $partition:ident $index:ident) => { $partition.$index };
 }
 
-by_partition! {
+each_partition! {
     ProduceRequest |request| Place { transaction: request.transactional_id.as_ref().map(|id| id.as_str()), ..Place::default() }
         => topic_data [name topic_id] partition_data [index];
     FetchRequest |_request| Place::default() => topics [topic topic_id] partitions [partition];
@@ -188,7 +188,7 @@ by_partition! {
 }
 
 /// Other requests: `Request |request| places`.
-macro_rules! by_list {
+macro_rules! each_item {
     ($($type:ident |$request:ident| $places:expr;)*) => {$(
         impl Targeted for $type {
             fn visit(&self, _: &BrokerHandles, visitor: &mut Visitor<'_>) {
@@ -201,7 +201,7 @@ macro_rules! by_list {
     )*};
 }
 
-by_list! {
+each_item! {
     ApiVersionsRequest |_request| [Place::default()];
     ListGroupsRequest |_request| [Place::default()];
     JoinGroupRequest |request| [Place::group(&request.group_id)];
