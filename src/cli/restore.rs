@@ -22,18 +22,17 @@ pub(super) static COMMANDS: [Subcommand; 1] = [Subcommand::of::<Restore>(NAME)];
 #[command(name = NAME, bin_name = "klamm restore")]
 #[command(mut_arg("bootstrap_server", |option| option.requires("topic")))]
 #[command(mut_arg("command_config", |option| option.requires("topic")))]
-#[command(mut_arg("topic", |option| option.conflicts_with_all(["data_dir", "config", "overrides"])))]
 struct Restore {
     #[command(flatten)]
     sources: RestoreSources,
     /// Empty or missing directory for the node's data [default: that of the configuration]
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", conflicts_with = "topic")]
     data_dir: Option<PathBuf>,
     /// The node's server.properties, for its id, its directory and its quorum (variable: KLAMM_CONFIG)
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE", conflicts_with = "topic")]
     config: Option<PathBuf>,
     /// Set a key of the node's configuration; repeatable
-    #[arg(long = "override", value_name = "KEY=VALUE")]
+    #[arg(long = "override", value_name = "KEY=VALUE", conflicts_with = "topic")]
     overrides: Vec<String>,
     #[command(flatten)]
     topics: TopicOptions,

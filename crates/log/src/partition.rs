@@ -366,7 +366,7 @@ impl Partition {
         let is_restored = config.1.is_restoring && !origin.is_trusted();
         let check = |inner: &mut Inner, batch: &BatchView| {
             if is_restored {
-                return super::restoring::check_offset(batch, inner.log_end);
+                return super::restoring::check_position(batch, inner);
             }
             inner.producers.check(batch, origin, guard, &self.name)
         };

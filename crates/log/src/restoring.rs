@@ -2,20 +2,21 @@
 //!
 //! While a topic has the setting `klamm.restore.source`, its log accepts only such batches from clients, and stores them
 //! as they are. Each names the offset at which it belongs, so neither a retry nor a second restore can duplicate it.
-//! Producer state could not prevent that: it expires by the age of the records, which is arbitrary here.
+//! Producer state alone could not prevent that: it expires by the age of the records, which is arbitrary here.
 //!
 //! The offset is sent as a negative base offset. Any other log refuses that, also one of an earlier release.
 
 use bytes::BytesMut;
 use uuid::Uuid;
 
+use super::partition::Inner;
 use super::producers::Verdict;
 use super::types::AppendError;
 use super::validate::{into_mut, renumbered};
 use klamm_base::error::ErrorCode;
-use klamm_base::types::{Offset, ProducerId, TimestampMs};
+use klamm_base::types::{LeaderEpoch, Offset, ProducerId, TimestampMs};
 use klamm_protocol::batch::{
-    ATTRIBUTES_AT, BatchError, BatchView, DELETE_HORIZON, HEADER_BYTES, LENGTH_PREFIX_BYTES,
+    ATTRIBUTES_AT, BatchError, BatchView, DELETE_HORIZON, HEADER_BYTES, LEADER_EPOCH_AT, LENGTH_PREFIX_BYTES,
     MAX_TIMESTAMP_AT, TRANSACTIONAL, add_sequence, set_crc,
 };
 use klamm_protocol::compression::{MAX_INFLATED_BYTES, decompress};
@@ -23,6 +24,8 @@ use klamm_protocol::varint;
 
 /// The controller derives its producer ids from the time, and stays far below this one.
 const FIRST_PRODUCER_ID: ProducerId = 1 << 62;
+/// Leader epoch that marks a pipelined batch. The append replaces it.
+const PIPELINED: LeaderEpoch = -2;
 
 const LENGTH_AT: usize = 8;
 const LAST_OFFSET_DELTA_AT: usize = 23;
@@ -83,10 +86,13 @@ pub fn is_restored(batch: &BatchView) -> bool {
     batch.producer_id() >= FIRST_PRODUCER_ID
 }
 
-/// Marks a restored batch to be appended only if the log ends at `offset`.
-pub fn addressed_to(batch: BatchView, offset: Offset) -> BatchView {
+/// Marks a restored batch to be appended only if the log ends at `offset`. A pipelined one is sent before the sender has
+/// seen its predecessor in the log.
+pub fn addressed_to(batch: BatchView, offset: Offset, is_pipelined: bool) -> BatchView {
+    let leader_epoch = if is_pipelined { PIPELINED } else { -1 };
     let mut bytes = into_mut(batch.into_bytes());
     put(&mut bytes, 0, &(!offset).to_be_bytes());
+    put(&mut bytes, LEADER_EPOCH_AT, &leader_epoch.to_be_bytes());
     BatchView::trusted(bytes.freeze())
 }
 
@@ -100,12 +106,19 @@ pub(crate) fn check_writer(batch: &BatchView, partition: &str) -> Result<(), App
     Err(AppendError::with(ErrorCode::NotEnoughReplicas, message))
 }
 
-pub(crate) fn check_offset(batch: &BatchView, log_end: Offset) -> Result<Verdict, AppendError> {
+pub(crate) fn check_position(batch: &BatchView, inner: &Inner) -> Result<Verdict, AppendError> {
     let offset = !batch.base_offset();
-    if offset == log_end {
+    // A transaction marker may have taken the offset of the predecessor.
+    let has_predecessor = batch.leader_epoch() != PIPELINED
+        || inner.producers.next_sequence(batch.producer_id()) == Some(batch.base_sequence());
+    if offset == inner.log_end && has_predecessor {
         return Ok(Verdict::Append);
     }
-    let message = format!("The restored batch belongs at offset {offset}, but the log ends at {log_end}");
+
+    let message = format!(
+        "The restored batch for offset {offset} does not continue the log, which ends at {}",
+        inner.log_end
+    );
     Err(AppendError::with(ErrorCode::OffsetOutOfRange, message))
 }
 

@@ -219,7 +219,7 @@ impl<'a, T: TargetLog> PartitionCopy<'a, T> {
                 && window.len() < WINDOW_BATCHES
                 && let Some(batch) = self.pending.pop_front()
             {
-                let batch = addressed_to(batch, end);
+                let batch = addressed_to(batch, end, !window.is_empty());
                 end += i64::from(batch.record_count());
                 window_bytes += batch.len();
                 window.push(batch);

@@ -49,6 +49,8 @@ enum Fault {
     Lost,
     /// The others arrive just before the next write.
     Delayed,
+    /// A transaction of another producer ends in the partition.
+    Marker,
     Kill,
 }
 
@@ -194,6 +196,7 @@ impl TargetLog for Target<'_> {
             }
             match fault {
                 Fault::Kill => return Err(BackupError::Interrupted),
+                Fault::Marker => end_transaction(self.log, 99, false),
                 Fault::Delayed => self.delayed = std::mem::take(&mut batches),
                 Fault::Lost => batches.clear(),
             }
@@ -237,7 +240,7 @@ fn committed_batches_keep_their_payload_codec_and_timestamps() {
 
 #[test]
 fn no_failure_loses_or_repeats_a_record() {
-    for fault in [Fault::Lost, Fault::Delayed, Fault::Kill] {
+    for fault in [Fault::Lost, Fault::Delayed, Fault::Marker, Fault::Kill] {
         for stored in 0..=4 {
             let logs = Logs::new();
             let first = logs.copy(Some((stored, fault)), true);
@@ -269,7 +272,7 @@ fn a_copy_does_not_continue_other_records() {
     let logs = Logs::new();
     let other = BatchView::trusted(letters(BatchBuilder::new(), "zz"));
     let other = RestoreProducer::new(SAVED_ID).convert(&other, 0).unwrap().unwrap();
-    append(&logs.target, addressed_to(other, 0).into_bytes(), Origin::Client).unwrap();
+    append(&logs.target, addressed_to(other, 0, false).into_bytes(), Origin::Client).unwrap();
 
     assert!(logs.copy(None, false).unwrap_err().to_string().contains("differs from the backup at offset 0"));
     assert_eq!(logs.restored_text(), "zz");
@@ -281,7 +284,7 @@ fn only_a_topic_that_is_being_restored_takes_restored_batches_and_no_others() {
     let plain = letters(BatchBuilder::new(), "a");
     let restored =
         RestoreProducer::new(SAVED_ID).convert(&BatchView::trusted(plain.clone()), 0).unwrap().unwrap();
-    let restored = addressed_to(restored, 0).into_bytes();
+    let restored = addressed_to(restored, 0, false).into_bytes();
     assert_eq!(append(&logs.target, plain.clone(), Origin::Client), Err(ErrorCode::NotEnoughReplicas));
     assert!(logs.target.is_held());
 

@@ -303,6 +303,11 @@ impl Producers {
         ))
     }
 
+    /// Returns the next sequence number of a known producer.
+    pub(crate) fn next_sequence(&self, id: ProducerId) -> Option<i32> {
+        self.by_id.get(&id).map(Producer::next_sequence)
+    }
+
     /// Refuses a fenced producer.
     pub fn check_epoch(
         &self,
