@@ -26,13 +26,13 @@ struct Restore {
     #[command(flatten)]
     sources: RestoreSources,
     /// Empty or missing directory for the node's data [default: that of the configuration]
-    #[arg(long, value_name = "DIR", conflicts_with = "topic")]
+    #[arg(long, value_name = "DIR", conflicts_with_all = TopicOptions::IDS)]
     data_dir: Option<PathBuf>,
     /// The node's server.properties, for its id, its directory and its quorum (variable: KLAMM_CONFIG)
-    #[arg(short, long, value_name = "FILE", conflicts_with = "topic")]
+    #[arg(short, long, value_name = "FILE", conflicts_with_all = TopicOptions::IDS)]
     config: Option<PathBuf>,
     /// Set a key of the node's configuration; repeatable
-    #[arg(long = "override", value_name = "KEY=VALUE", conflicts_with = "topic")]
+    #[arg(long = "override", value_name = "KEY=VALUE", conflicts_with_all = TopicOptions::IDS)]
     overrides: Vec<String>,
     #[command(flatten)]
     topics: TopicOptions,

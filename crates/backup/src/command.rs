@@ -102,6 +102,7 @@ pub struct RestoreSources {
     remote: Option<String>,
     /// Add no newer records of --remote to these topics, such as the output of a job that will write them again; repeatable
     #[arg(long, value_name = "TOPIC", value_delimiter = ',', requires_all = ["backup", "remote"])]
+    #[arg(conflicts_with_all = TopicOptions::IDS)]
     keep_topic: Vec<String>,
     #[command(flatten)]
     copying: Copying,

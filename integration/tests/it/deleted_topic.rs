@@ -109,20 +109,22 @@ fn a_tiered_topic_returns_from_the_last_backup_before_its_deletion() {
     site.commit("billing", "orders", 15);
     let records = site.records("orders");
     let description = site.run("configs --describe --topic orders").stdout;
+    site.routes.create_topic("empty", 1, 1, &[("min.cleanable.dirty.ratio", "0")]);
 
     site.run("backup backups");
-    site.run("topics --delete --topic orders");
+    site.run("topics --delete --topic orders|empty");
     site.run("backup backups");
     site.run("restore backups --topic orders --dry-run").contains("37 record(s)");
     site.run("topics --list").lacks("orders");
     assert_eq!(site.attempt("restore backups --topic order.").contains("has no topic").code, 1);
+    assert_eq!(site.attempt("restore backups --data-dir data").contains("--bootstrap-server").code, 2);
 
-    site.run("restore backups --topic orders").contains("They match the backup");
+    site.run("restore backups --topic orders,empty").contains("They match the backup");
     assert_eq!(site.records("orders"), records);
     assert_eq!(site.committed("billing", "orders"), (12, "15".to_owned()));
     assert_eq!(site.run("configs --describe --topic orders").stdout, description);
 
-    site.run("restore backups --topic orders").contains("is restored already");
+    site.run("restore backups --topic orders,empty").contains("orders is restored already");
     assert_eq!(site.records("orders"), records);
 }
 

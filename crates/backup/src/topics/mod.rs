@@ -126,16 +126,25 @@ pub(crate) fn run(order: &Order<'_>, cluster: &Arc<Cluster>, pace: Pace<'_>) -> 
     ))
 }
 
-/// Opening takes long, so this first refuses the topics that are in the way.
+/// Opening takes long, so this first refuses a topic that is in the way, unless the command may be a repetition.
 fn open_backup(order: &Order<'_>, live: &LiveCluster<'_>, report: &mut Report) -> Result<OpenedBackup> {
     let mut id = order.id.map(str::to_owned);
     let mut wanted = choice::Wanted::new();
+    let mut obstacle = None;
+    let mut may_use_existing = false;
     for TopicNames { saved, target } in order.names {
         if let Some(topic) = live.describe(target)? {
-            plan::check_existing(order, live, target, &topic)?;
+            if plan::may_use(order, live, target, &topic)? {
+                may_use_existing = true;
+            } else {
+                obstacle.get_or_insert(target);
+            }
             id = id.or(plan::backup_id_of(&topic).map(str::to_owned));
         }
         wanted.insert(saved, live.topic_id(saved)?.map(kafka_id));
+    }
+    if let Some(name) = obstacle.filter(|_| !may_use_existing) {
+        return Err(plan::exists(name));
     }
 
     match id {

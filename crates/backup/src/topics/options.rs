@@ -10,13 +10,7 @@ use klamm_metadata::image::may_be_tiered;
 #[derive(Debug, clap::Args)]
 pub struct TopicOptions {
     /// Restore only the topic with exactly this name, into a running cluster; repeatable
-    #[arg(
-        long,
-        value_name = "NAME",
-        value_delimiter = ',',
-        requires = "backup",
-        conflicts_with = "keep_topic"
-    )]
+    #[arg(long, value_name = "NAME", value_delimiter = ',', requires = "backup")]
     topic: Vec<String>,
     /// Restore the topic under this name; one for each --topic
     #[arg(long = "as", value_name = "NAME", value_delimiter = ',', requires = "topic")]
@@ -42,6 +36,18 @@ pub(crate) struct TopicNames {
 }
 
 impl TopicOptions {
+    /// The options of a whole cluster's restore conflict with each of these. Clap waives a requirement of `--topic` beside an
+    /// option that excludes it.
+    pub const IDS: [&str; 7] = [
+        "topic",
+        "new_names",
+        "append",
+        "skip_active_groups",
+        "allow_incomplete",
+        "bootstrap_server",
+        "command_config",
+    ];
+
     /// False for the restore of a whole cluster.
     pub fn has_topics(&self) -> bool {
         !self.topic.is_empty()

@@ -14,7 +14,8 @@ use crate::manifest::Manifest;
 use klamm_base::error::ErrorCode;
 use klamm_client::admin::topics::NewTopic;
 use klamm_client::failure::Failure;
-use klamm_config::topic::RESTORE_SOURCE;
+use klamm_config::key::find;
+use klamm_config::topic::{RESTORE_SOURCE, TOPIC_KEYS};
 use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_log::restoring::{RestoreProducer, is_restored};
 use klamm_metadata::recover::ShortList;
@@ -49,15 +50,15 @@ pub(super) fn backup_id_of(topic: &LiveTopic) -> Option<&str> {
     Some(topic.restore_source()?.split_once('/')?.0).filter(|id| !id.is_empty())
 }
 
-/// Refuses an existing topic without `--append`, unless it may be the result of a restore.
-pub(super) fn check_existing(
+/// True if `--append` is given, or the topic may be the result of a restore.
+pub(super) fn may_use(
     order: &Order<'_>,
     live: &LiveCluster<'_>,
     name: &str,
     topic: &LiveTopic,
-) -> Result<()> {
+) -> Result<bool> {
     if order.options.append || topic.restore_source().is_some() {
-        return Ok(());
+        return Ok(true);
     }
 
     let partitions = (0..topic.partition_count).map(|number| (number, ())).collect();
@@ -65,7 +66,7 @@ pub(super) fn check_existing(
         let offsets = log.offsets()?;
         Ok(!offsets.is_empty() && log.read(offsets)?.batches.first().is_some_and(is_restored))
     })?;
-    if begin_restored.contains(&true) { Ok(()) } else { Err(exists(name)) }
+    Ok(begin_restored.contains(&true))
 }
 
 pub(super) fn creation_failed(name: &str, failure: Failure) -> BackupError {
@@ -80,7 +81,7 @@ pub(super) fn creation_failed(name: &str, failure: Failure) -> BackupError {
     about(name)(failure)
 }
 
-fn exists(name: &str) -> BackupError {
+pub(super) fn exists(name: &str) -> BackupError {
     BackupError::Failed(format!(
         "topic {name} exists, and was not changed. Choose one of these:\n  \
          --as NAME  restores the saved topic under another name\n  \
@@ -183,7 +184,13 @@ impl<'a> TopicPlan<'a> {
                  with --as NAME"
             ));
         }
-        check_existing(order, live, name, &topic)?;
+        if !may_use(order, live, name, &topic)? {
+            // The restore of an empty topic leaves no batch by which to recognize it.
+            if saved.is_empty() && has_layout_of(&topic, &saved) {
+                return Ok(Self { name, saved, action: Action::Compare(Vec::new()), config });
+            }
+            return Err(exists(name));
+        }
         let contents = read_contents(live, name, &topic, saved.id)?;
         if contents.iter().any(|partition| partition.restored.records > 0) {
             return Ok(Self { name, saved, action: Action::Compare(contents), config });
@@ -223,12 +230,26 @@ impl<'a> TopicPlan<'a> {
             kept.push(format!("replication factor {} (saved: {saved})", topic.replication_factor));
         }
         for (key, saved) in &self.saved.settings {
-            if let Some(value) = topic.own_settings.get(key).filter(|value| *value != saved) {
+            if let Some(value) = topic.own_settings.get(key).filter(|value| !is_same_value(key, value, saved))
+            {
                 kept.push(format!("{key}={value} (saved: {saved})"));
             }
         }
         kept.into_iter().map(|difference| format!("topic {} keeps its {difference}.", self.name)).collect()
     }
+}
+
+fn has_layout_of(topic: &LiveTopic, saved: &SavedTopic) -> bool {
+    let has_setting = |(key, saved): (&String, &String)| {
+        topic.own_settings.get(key).is_some_and(|value| is_same_value(key, value, saved))
+    };
+    topic.partition_count == saved.partition_count() && saved.settings.iter().all(has_setting)
+}
+
+/// A broker describes a value in its canonical form, such as `0.0` for `0`.
+fn is_same_value(key: &str, described: &str, saved: &str) -> bool {
+    let canonical = find(TOPIC_KEYS, key).and_then(|key| key.parse(saved).ok());
+    described == saved || canonical.is_some_and(|value| value.to_string() == described)
 }
 
 fn resolve(effective_settings: &Settings) -> TopicConfig {

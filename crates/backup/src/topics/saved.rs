@@ -150,6 +150,12 @@ impl SavedTopic {
         }
     }
 
+    pub fn is_empty(&self) -> bool {
+        let mut offsets =
+            self.partitions.iter().flat_map(|partition| &partition.log).map(|log| log.offsets());
+        offsets.all(|offsets| offsets.log_start == offsets.log_end)
+    }
+
     pub fn partition_count(&self) -> i32 {
         i32::try_from(self.partitions.len()).unwrap_or(i32::MAX)
     }
