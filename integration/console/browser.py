@@ -78,6 +78,14 @@ def fill(page: Page, **fields: str) -> None:
         page.locator(f"main [name={name}]").fill(value)
 
 
+def confirm(page: Page, button: str, name: str | None = None) -> None:
+    """Accepts a preview, which must ask for a name exactly if one is given."""
+    expect(page.locator("main [name=confirm]")).to_have_count(0 if name is None else 1)
+    if name is not None:
+        fill(page, confirm=name)
+    press(page, button)
+
+
 def rows(page: Page, table: str) -> Locator:
     return page.get_by_role("table", name=table, exact=True).locator("tbody tr")
 

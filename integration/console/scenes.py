@@ -85,6 +85,20 @@ BUSY_PAGES = {
     "schema": "/schemas/payments-value",
     "sql-result": f"/sql?{urlencode({'q': COUNT_BY_COUNTRY})}",
     "node": "/cluster/nodes/1",
+    "setting": "/topics/customers/settings?name=cleanup.policy",
+    "node-setting": "/cluster/nodes/1?name=log.retention.ms&q=retention",
+    "new-schema": "/new-schema?subject=payments-value",
+    "new-acls": "/cluster/acls/new",
+    "new-acl": "/cluster/acls/new?preset=custom",
+}
+# Previews of the busy cluster, each with its page and the button that leads to it.
+PREVIEWS = {
+    "setting": ("/topics/customers/settings", "Reset cleanup.policy"),
+    "node-setting": ("/cluster/nodes/1?name=log.retention.ms", "Preview"),
+    "empty": ("/topics/orders/settings", "Empty topic…"),
+    "group": ("/groups/archive", "Delete group…"),
+    "subject": ("/schemas/payments-value", "Delete subject…"),
+    "acl": ("/cluster/acls", "Delete ALLOW User:bob READ on TOPIC orders"),
 }
 
 

@@ -6,20 +6,32 @@ import argparse
 import time
 from pathlib import Path
 
-from browser import NARROW, WIDE, chromium, new_page
+from browser import NARROW, WIDE, chromium, new_page, press
 from playwright.sync_api import Page
-from scenes import BUSY_PAGES, EMPTY_PAGES, busy_cluster, empty_broker
+from scenes import BUSY_PAGES, EMPTY_PAGES, PREVIEWS, busy_cluster, empty_broker
 
 LOOKS = {"light": ("light", WIDE), "dark": ("dark", WIDE), "360": ("light", NARROW)}
+
+
+def save_looks(page: Page, directory: Path, name: str) -> None:
+    for look, (scheme, viewport) in LOOKS.items():
+        page.emulate_media(color_scheme=scheme)
+        page.set_viewport_size(viewport)
+        page.screenshot(path=directory / f"{name}-{look}.png", full_page=True, animations="disabled")
 
 
 def save(page: Page, directory: Path, scene: str, pages: dict[str, str]) -> None:
     for name, path in pages.items():
         page.goto(path)
-        for look, (scheme, viewport) in LOOKS.items():
-            page.emulate_media(color_scheme=scheme)
-            page.set_viewport_size(viewport)
-            page.screenshot(path=directory / f"{scene}-{name}-{look}.png", full_page=True, animations="disabled")
+        save_looks(page, directory, f"{scene}-{name}")
+    page.context.close()
+
+
+def save_previews(page: Page, directory: Path) -> None:
+    for name, (path, button) in PREVIEWS.items():
+        page.goto(path)
+        press(page, button)
+        save_looks(page, directory, f"preview-{name}")
     page.context.close()
 
 
@@ -38,6 +50,7 @@ def main() -> None:
         with busy_cluster() as (node, _):
             time.sleep(arguments.seconds)
             save(new_page(browser, node), directory, "busy", {**BUSY_PAGES, "not-found": "/topics/ordrs"})
+            save_previews(new_page(browser, node), directory)
             save(new_page(browser, node, "bob"), directory, "bob", {"overview": "/", "cluster": "/cluster"})
             save(new_page(browser, node, ""), directory, "anonymous", {"landing": "/"})
     print(f"Saved the screenshots in {directory}")

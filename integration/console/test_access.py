@@ -137,23 +137,46 @@ def test_a_user_who_may_only_write_reads_no_record(busy):
         assert (response.status, "Topic authorization failed" in response.text) == (403, True), topic
 
 
+BOBS_ACL = {
+    "principal": "User:bob",
+    "resource_type": "TOPIC",
+    "resource_name": "orders",
+    "pattern_type": "LITERAL",
+    "operation": "READ",
+    "permission": "ALLOW",
+    "host": "*",
+}
+CHANGES = {
+    "/topics/orders/settings": {"name": "retention.ms", "value": "1", "confirm": "orders"},
+    "/topics/orders/partitions": {"count": "9"},
+    "/topics/orders/empty": {"confirm": "orders"},
+    "/topics/orders/delete": {"confirm": "orders"},
+    "/topics/orders/delete-records": {"partition": "0", "confirm": "orders"},
+    "/groups/billing/reset": {"offsets": "orders:0=0"},
+    "/groups/billing/delete": {"confirm": "billing"},
+    "/groups/archive/delete-offsets": {"topic": "orders", "confirm": "archive"},
+    "/cluster/nodes/1": {"name": "message.max.bytes", "value": "5"},
+    "/cluster/acls": {"preset": "producer", "principal": "User:bob", "topic": "*"},
+    "/cluster/acls/delete": BOBS_ACL,
+    "/schemas": {"subject": "orders-value", "schema": '"string"'},
+    "/schemas/payments-value/delete": {"confirm": "payments-value"},
+    "/schemas/payments-value/compatibility": {"level": "NONE"},
+    "/schemas/~/compatibility": {"level": "NONE"},
+}
 ACTIONS = {
     "/topics": {"name": "forbidden"},
     "/topics/orders/produce": {"value": "x"},
     "/topics/orders/0/0/resend": {},
     "/topics/orders/0/0/copy": {},
-    "/topics/orders/settings": {"name": "retention.ms", "value": "1"},
-    "/topics/orders/partitions": {"count": "9"},
-    "/topics/orders/empty": {"confirm": "orders"},
-    "/topics/orders/delete": {"confirm": "orders"},
-    "/groups/billing/reset": {"offsets": "orders:0=0"},
-    "/groups/billing/delete": {"confirm": "billing"},
+    **CHANGES,
 }
 
 
 def test_a_user_does_only_what_the_acls_allow(busy):
     statuses = {path: busy.post(path, "bob", **fields).status for path, fields in ACTIONS.items()}
     assert statuses == dict.fromkeys(ACTIONS, 403)
+    previews = {path: busy.post(path, "bob", **fields, preview="true").status for path, fields in CHANGES.items()}
+    assert previews == dict.fromkeys(CHANGES, 403)
     topic = busy.get("/topics/orders")["topic"]
     assert (topic["records"], topic["partitions"]) == (ORDERS, 3)
     assert busy.post("/groups/archive/reset", "bob", offsets="orders:0=0").status == 200
@@ -180,6 +203,9 @@ def test_other_origins_change_nothing(node):
     ):
         response = node.request("/topics", "name=forged", **FORM, **headers)
         assert (response.status, response.headers["Access-Control-Allow-Origin"]) == (403, None), headers
+    for path, fields in ACTIONS.items():
+        response = node.request(path, urlencode(fields), **FORM, Origin="http://other.test")
+        assert response.status == 403, path
     assert "forged" not in node.tool("topics", "--list")
     assert node.request("/topics", "name=forged&replication_factor=1", **FORM, Origin=node.url).status == 303
     assert node.post("/topics/forged/delete", confirm="forged").status == 200
@@ -187,14 +213,17 @@ def test_other_origins_change_nothing(node):
 
 
 def test_a_read_only_console_has_no_actions(visit):
-    with empty_broker("--console", "read-only") as node:
+    with empty_broker("--console", "read-only", "--schema-registry=127.0.0.1:0", "--allow", "ANONYMOUS: all") as node:
         node.seed(topics={"orders": {"records": [{"value": "x"}]}}, groups={"billing": {"orders": "end"}})
+        node.seed(schemas={"orders-value": {"schema": {"type": "string"}}})
         page = visit(node)
         paths = ["/topics", "/topics/orders/0/0", "/topics/orders/settings", "/groups/billing", "/lab"]
+        paths += ["/topics/orders/settings?name=retention.ms", "/topics/orders/partitions", "/cluster/acls"]
+        paths += ["/cluster/nodes/1?name=log.retention.ms", "/schemas", "/schemas/orders-value"]
         for path in [*paths, "/groups/billing/reset?to=earliest"]:
             assert page.goto(path).status == 200
             expect(page.get_by_role("banner")).to_contain_text("Read-only")
-            expect(page.locator("form[method=post] button, a[href$=produce], a[href$=new-topic]")).to_have_count(0)
+            expect(page.locator("form[method=post] button, a[href$=produce], a[href*=new]")).to_have_count(0)
         page.close()
         for path, fields in {**ACTIONS, "/lab": {"action": "create-cluster", "cluster": "x"}}.items():
             response = node.post(path, **fields)

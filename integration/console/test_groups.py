@@ -1,7 +1,7 @@
 """Groups of real consumers: why they are idle, and the actions on them."""
 
 import pytest
-from browser import cells, expect_done, fill, press, rows
+from browser import cells, confirm, expect_done, fill, press, rows
 from confluent_kafka import Consumer, TopicPartition
 from nodes import TIMEOUT, Clients, join_streams_group, until
 from playwright.sync_api import expect
@@ -123,8 +123,8 @@ def test_offsets_are_reset_as_previewed_and_the_group_is_deleted(page, node):
     expect_done(page, "The offsets were reset.")
     assert committed() == 3
 
-    fill(page, confirm="replay")
-    press(page, "Delete group")
+    press(page, "Delete group…")
+    confirm(page, "Delete group", "replay")
     expect_done(page, "The group was deleted.")
     assert "replay" not in node.tool("groups", "--list")
 

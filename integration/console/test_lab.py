@@ -1,6 +1,6 @@
 """The lab's page changes what real clients get."""
 
-from browser import expect_done, fill, press, rows
+from browser import confirm, expect_done, fill, press, rows
 from confluent_kafka import KafkaError
 from confluent_kafka.admin import AdminClient
 from nodes import TIMEOUT, send
@@ -24,6 +24,7 @@ def test_a_fault_is_added_and_removed_and_an_event_runs(visit, single):
 
     fill(page, text="delete-records topic=fragile before=1")
     press(page, "Run event")
+    confirm(page, "Run event", "main")
     expect_done(page, "The lab was changed.")
     assert single.tool("get-offsets", "--topic", "fragile", "--time", "earliest").strip() == "fragile:0:1"
 
@@ -37,6 +38,10 @@ def test_a_cluster_is_created_and_deleted(visit, single):
     address = page.locator("#live section", has_text="trial").locator("code.name").inner_text()
     client = AdminClient({"bootstrap.servers": address, "log_level": 0})
     assert len(client.list_topics(timeout=TIMEOUT).brokers) == 2
+    assert single.post("/lab", action="delete-cluster", cluster="trial").status == 400
+    rule = 'Produce event="recreate-topic topic=fragile"'
+    assert "confirm" in single.post("/lab", action="add-fault", cluster="trial", text=rule).text
     press(page, "Delete cluster trial")
+    confirm(page, "Delete cluster", "trial")
     expect_done(page, "The lab was changed.")
     assert [cluster["name"] for cluster in single.get("/lab")["clusters"]] == ["main"]

@@ -6,7 +6,7 @@ import pytest
 from browser import NARROW, WIDE, cells, faults_of, fill, new_page, press, rows
 from nodes import until
 from playwright.sync_api import expect
-from scenes import BUSY_PAGES, EMPTY_PAGES, empty_broker
+from scenes import BUSY_PAGES, EMPTY_PAGES, PREVIEWS, empty_broker
 
 # Further rows of a table repeat the markup of the first ones, and would take most of the time.
 VIOLATIONS = """async options => {
@@ -23,6 +23,7 @@ MISLABELED = """[...document.querySelectorAll('td[data-label]')]
   .map(cell => `wrong label: ${cell.outerHTML}`)"""
 # These have no data without parameters.
 FORMS = {"/new-topic", "/sql", "/topics/orders/produce", "/topics/refunds/0/1/copy", "/topics/clickstream?live=true"}
+FORMS |= {BUSY_PAGES[name] for name in ("new-schema", "new-acls", "new-acl")}
 
 
 def with_axe(page):
@@ -73,6 +74,15 @@ def test_the_pages_of_an_empty_broker(visit):
 def test_the_pages_of_a_busy_cluster(visit, busy):
     found = flaws_of(with_axe(visit(busy)), busy, BUSY_PAGES.values())
     assert not found, found
+
+
+def test_the_previews_of_changes(visit, busy):
+    page = with_axe(visit(busy))
+    for path, button in PREVIEWS.values():
+        page.goto(path)
+        press(page, button)
+        expect(rows(page, "Preview").first).to_be_visible()
+        assert flaws(page) == [], button
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import struct
 from contextlib import ExitStack
 
 import pytest
-from browser import cells, download, expect_done, fill, press, rows, watch_stream
+from browser import cells, confirm, download, expect_done, fill, press, rows, watch_stream
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from nodes import TIMEOUT, send, started, until
@@ -46,28 +46,34 @@ def test_a_topic_is_created_configured_extended_and_deleted(page, node):
     until(retention, lambda text: "retention.ms=86400000" in text)
 
     press(page, "Settings")
-    fill(page, name="retention.ms", value="soon")
-    press(page, "Set")
+    press(page, "Edit retention.ms")
+    fill(page, value="soon")
+    press(page, "Preview")
     expect(page.get_by_role("alert")).to_contain_text("soon")
     fill(page, value="3600000")
-    press(page, "Set")
+    press(page, "Preview")
+    assert cells(page, "Preview") == [["retention.ms", "86400000 (24 h)", "3600000 (60 min)"]]
+    confirm(page, "Change setting", "invoices")
     expect_done(page, "The setting was changed.")
     until(retention, lambda text: "retention.ms=3600000" in text)
     press(page, "Reset retention.ms")
+    # In the cluster, the default of the node that is down is unknown.
+    confirm(page, "Reset setting", "invoices" if node.admin else None)
     expect_done(page, "The setting was changed.")
     until(retention, lambda text: "retention.ms=" not in text)
 
     fill(page, count="3")
-    press(page, "Add partitions")
+    press(page, "Add partitions…")
+    assert cells(page, "Preview") == [["Partitions", "2", "3"]]
+    confirm(page, "Add partitions")
     expect_done(page, "The partitions were added.")
     expect(rows(page, "Partitions")).to_have_count(3)
 
     press(page, "Settings")
-    page.get_by_label("name to delete it").fill("invoice")
-    press(page, "Delete topic")
+    press(page, "Delete topic…")
+    confirm(page, "Delete topic", "invoice")
     expect(page.get_by_role("alert")).to_contain_text("Nothing was deleted")
-    page.get_by_label("name to delete it").fill("invoices")
-    press(page, "Delete topic")
+    confirm(page, "Delete topic", "invoices")
     expect_done(page, "The topic was deleted.")
     until(lambda: node.tool("topics", "--list"), lambda text: "invoices" not in text)
 
@@ -106,8 +112,9 @@ def test_a_record_is_produced_resent_downloaded_and_deleted(page, node):
     assert stored(node, "notes", 0, 3) == record
 
     press(page, "Settings")
-    page.get_by_label("name to empty it").fill("notes")
-    press(page, "Empty topic")
+    press(page, "Empty topic…")
+    assert cells(page, "Preview") == [["Records (at most)", "4", "0"]]
+    confirm(page, "Empty topic", "notes")
     expect_done(page, "The records were deleted.")
     expect(page.get_by_role("main")).to_contain_text("This topic has no records")
     assert node.tool("get-offsets", "--topic", "notes", "--time", "earliest").strip() == "notes:0:4"
@@ -314,7 +321,7 @@ def test_a_schema_shows_what_changed(visit, busy):
     page.goto("/schemas")
     press(page, "payments-value")
     expect(page.locator(".diff ins").filter(has_text='"currency"')).to_have_count(1)
-    page.locator("[name=version]").select_option("1")
+    page.locator("select[name=version]").select_option("1")
     page.locator("[name=compare]").select_option("2")
     press(page, "Show")
     expect(page.locator(".diff del").filter(has_text='"currency"')).to_have_count(1)

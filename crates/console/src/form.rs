@@ -96,6 +96,10 @@ impl Form {
         Some(self.text(name)).filter(|text| !text.is_empty())
     }
 
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
     pub(crate) fn take(&mut self, name: &str) -> Option<String> {
         let index = self.0.iter().position(|(found, _)| found == name)?;
         Some(self.0.remove(index).1)
@@ -145,8 +149,7 @@ impl Form {
 
     /// The address of a page with these parameters, some of them changed. An empty value removes one.
     pub(crate) fn url(&self, path: &str, changes: &[(&str, &str)]) -> String {
-        let kept = self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        let kept = kept.filter(|(name, _)| changes.iter().all(|(changed, _)| changed != name));
+        let kept = self.iter().filter(|(name, _)| changes.iter().all(|(changed, _)| changed != name));
         url(path, &kept.chain(changes.iter().copied()).collect::<Vec<_>>())
     }
 }

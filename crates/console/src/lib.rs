@@ -2,10 +2,13 @@
 //!
 //! The console is a Kafka client. A node authenticates the HTTP request and passes a [`Session`], whose client acts as that
 //! user, so the brokers authorize everything that a page shows or does. `query` and `records` ask the cluster, `pages`
-//! turn the results into HTML with the parts of `ui`, and `routes` maps requests to pages.
+//! turn the results into HTML with the parts of `ui`, and `routes` maps requests to pages. Changes pass through
+//! `confirmation`.
 
 mod assets;
 mod browser;
+mod confirmation;
+mod deletion;
 mod error;
 mod form;
 mod pages;

@@ -45,8 +45,17 @@ pub fn asset(parts: &Parts) -> Option<Response> {
 /// True if the path is that of a page or an action.
 pub fn has_path(path: &str) -> bool {
     let first = path.split('/').nth(1).unwrap_or_default();
-    matches!(path, "/" | "/lab" | "/new-topic" | "/clients" | "/requests" | "/refused" | "/search" | "/sql")
-        || matches!(first, "topics" | "groups" | "schemas" | "cluster")
+    matches!(
+        path,
+        "/" | "/lab"
+            | "/new-topic"
+            | "/new-schema"
+            | "/clients"
+            | "/requests"
+            | "/refused"
+            | "/search"
+            | "/sql"
+    ) || matches!(first, "topics" | "groups" | "schemas" | "cluster")
 }
 
 fn accepts_json(headers: &HeaderMap) -> bool {
@@ -223,12 +232,14 @@ fn page<'a>(visit: &'a Arc<Visit>, names: &'a [&'a str]) -> Pending<'a> {
         ["requests"] => requests::page(visit).boxed(),
         ["refused"] => clients::refused(visit).boxed(),
         ["schemas"] => schemas::list(visit).boxed(),
+        ["new-schema"] => schemas::change::form(visit).boxed(),
         ["schemas", subject] => schemas::subject(visit, subject).boxed(),
         ["cluster"] => cluster::nodes::page(visit).boxed(),
         ["cluster", "transactions"] => cluster::transactions(visit).boxed(),
-        ["cluster", "acls"] => cluster::acls(visit).boxed(),
+        ["cluster", "acls"] => cluster::acls::page(visit).boxed(),
+        ["cluster", "acls", "new"] => cluster::acls::form(visit).boxed(),
         ["cluster", "quotas"] => cluster::quotas(visit).boxed(),
-        ["cluster", "nodes", id] => cluster::configuration(visit, id).boxed(),
+        ["cluster", "nodes", id] => cluster::settings::page(visit, id).boxed(),
         ["sql"] => sql::page(visit).boxed(),
         ["lab"] => lab::page(visit).boxed(),
         _ => return None,
@@ -241,8 +252,9 @@ fn action<'a>(visit: &'a Arc<Visit>, names: &'a [&'a str]) -> Pending<'a> {
         ["topics", name, "produce"] => topic::produce::send(visit, name).boxed(),
         ["topics", name, "settings"] => topic::settings::alter(visit, name).boxed(),
         ["topics", name, "partitions"] => topic::settings::add_partitions(visit, name).boxed(),
-        ["topics", name, "empty"] => topic::settings::empty(visit, name).boxed(),
-        ["topics", name, "delete"] => topic::settings::delete(visit, name).boxed(),
+        ["topics", name, "empty"] => topic::delete::all_records(visit, name).boxed(),
+        ["topics", name, "delete"] => topic::delete::whole_topic(visit, name).boxed(),
+        ["topics", name, "delete-records"] => topic::delete::records_of_partition(visit, name).boxed(),
         ["topics", name, partition, offset, "resend"] => {
             topic::produce::resend(visit, [name, partition, offset]).boxed()
         }
@@ -251,7 +263,14 @@ fn action<'a>(visit: &'a Arc<Visit>, names: &'a [&'a str]) -> Pending<'a> {
         }
         ["sql"] => sql::page(visit).boxed(),
         ["groups", id, "reset"] => group::reset::apply(visit, id).boxed(),
-        ["groups", id, "delete"] => group::delete(visit, id).boxed(),
+        ["groups", id, "delete"] => group::delete::whole_group(visit, id).boxed(),
+        ["groups", id, "delete-offsets"] => group::delete::offsets(visit, id).boxed(),
+        ["schemas"] => schemas::change::register(visit).boxed(),
+        ["schemas", subject, "delete"] => schemas::change::delete(visit, subject).boxed(),
+        ["schemas", subject, "compatibility"] => schemas::change::set_compatibility(visit, subject).boxed(),
+        ["cluster", "nodes", id] => cluster::settings::alter(visit, id).boxed(),
+        ["cluster", "acls"] => cluster::acls::create(visit).boxed(),
+        ["cluster", "acls", "delete"] => cluster::acls::delete(visit).boxed(),
         ["lab"] => lab::change(visit).boxed(),
         _ => return None,
     })

@@ -10,8 +10,10 @@ use klamm_base::types::{NodeId, TimestampMs};
 use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
+use klamm_config::BrokerConfig;
 use klamm_registry_client::InProcess;
-use klamm_security::acl::{Operation, ResourceType};
+use klamm_security::acl::{AclParts, Operation, ResourceType};
+use klamm_security::principal::Principal;
 
 /// Facts about the node that do not change.
 #[derive(Clone, Debug, Default)]
@@ -70,6 +72,12 @@ pub trait Session: Send + Sync {
     /// True if the node's ACLs allow the operation. It only avoids requests and buttons that would be denied.
     fn may(&self, operation: Operation, resource: (ResourceType, &str)) -> bool;
 
+    /// The permissions on the cluster that the user or the nodes need, and would lose by this change of the ACLs.
+    fn lockouts(&self, added: &[AclParts], removed: &[AclParts]) -> Vec<(Principal, Operation)>;
+
+    /// This node's configuration. Pages show of it only the defaults that a topic inherits.
+    fn node_config(&self) -> Arc<BrokerConfig>;
+
     /// The topics that the user may describe, by name. Lists refresh every few seconds, and requests for all topics cost
     /// many times as much.
     fn topics_with(&self, detail: Detail) -> Vec<Summary>;
@@ -88,6 +96,9 @@ pub trait Session: Send + Sync {
     /// The built-in schema registry, if there is one that the user may use.
     fn registry(&self) -> Option<Arc<dyn InProcess>>;
 
+    /// The same for changes: only if this node serves the registry, but also before its first schema.
+    fn served_registry(&self) -> Option<Arc<dyn InProcess>>;
+
     /// The lab, if the node has one that the user may use.
     fn lab(&self) -> Option<&dyn LabApi>;
 
@@ -99,4 +110,10 @@ pub trait Session: Send + Sync {
 pub trait LabApi: Send + Sync {
     /// Returns the status and the body of the response.
     fn call(&self, method: &'static str, path: String, body: String) -> BoxFuture<'_, (u16, Vec<u8>)>;
+
+    /// True if the event deletes records or committed offsets.
+    fn event_deletes(&self, event: &str) -> bool;
+
+    /// True if the fault rule runs such an event.
+    fn rule_deletes(&self, rule: &str) -> bool;
 }

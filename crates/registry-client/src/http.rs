@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures_util::future::BoxFuture;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
-use reqwest::{StatusCode, Url};
-use serde::Deserialize;
+use reqwest::{Method, StatusCode, Url};
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{Definition, Error, SchemaId, Settings};
@@ -30,8 +30,14 @@ enum Backend {
 
 /// Registry in this process.
 pub trait InProcess: Send + Sync {
-    /// Status and body of the response to a request of the REST API: a POST if it has a body.
-    fn respond(&self, path: &str, query: &str, body: Option<Vec<u8>>) -> BoxFuture<'_, (u16, Vec<u8>)>;
+    /// Status and body of the response to a request of the REST API.
+    fn respond(
+        &self,
+        method: &str,
+        path: &str,
+        query: &str,
+        body: Option<Vec<u8>>,
+    ) -> BoxFuture<'_, (u16, Vec<u8>)>;
 }
 
 struct Http {
@@ -64,11 +70,12 @@ struct Refusal {
     message: String,
 }
 
-/// A request: a POST if it has a body.
+/// A request.
 struct Call<'a> {
+    method: Method,
     path: &'a [&'a str],
     query: &'a [(&'a str, &'a str)],
-    body: Option<&'a Definition>,
+    body: Option<Vec<u8>>,
 }
 
 impl std::fmt::Debug for Client {
@@ -96,7 +103,35 @@ impl Client {
 
     /// Sends any GET request of the REST API. `path` has the segments, not yet percent-encoded.
     pub async fn get<T: DeserializeOwned>(&self, path: &[&str], query: &[(&str, &str)]) -> Result<T, Error> {
-        let (url, status, body) = self.send(&Call { path, query, body: None }).await?;
+        self.request(&Call::new(Method::GET, path, query)).await
+    }
+
+    /// Sends any POST request, as [`Self::get`] does.
+    pub async fn post<T: DeserializeOwned>(
+        &self,
+        path: &[&str],
+        query: &[(&str, &str)],
+        body: &impl Serialize,
+    ) -> Result<T, Error> {
+        self.request(&Call::new(Method::POST, path, query).with_body(body)?).await
+    }
+
+    /// Sends any PUT request, as [`Self::get`] does.
+    pub async fn put<T: DeserializeOwned>(&self, path: &[&str], body: &impl Serialize) -> Result<T, Error> {
+        self.request(&Call::new(Method::PUT, path, &[]).with_body(body)?).await
+    }
+
+    /// Sends any DELETE request, as [`Self::get`] does.
+    pub async fn delete<T: DeserializeOwned>(
+        &self,
+        path: &[&str],
+        query: &[(&str, &str)],
+    ) -> Result<T, Error> {
+        self.request(&Call::new(Method::DELETE, path, query)).await
+    }
+
+    async fn request<T: DeserializeOwned>(&self, call: &Call<'_>) -> Result<T, Error> {
+        let (url, status, body) = self.send(call).await?;
         interpret(&url, status, &body)
     }
 
@@ -107,8 +142,8 @@ impl Client {
             // The response has no subject that would give the references their context.
             SchemaId::Guid(_) => ("guids", Some(("referenceFormat", "qualified"))),
         };
-        let call = Call { path: &["schemas", kind, &id.to_string()], query: query.as_slice(), body: None };
-        let found = self.call(&call).await;
+        let path = ["schemas", kind, &id.to_string()];
+        let found = self.call(&Call::new(Method::GET, &path, query.as_slice())).await;
         let found = found.map_err(|error| error.map(|text| format!("cannot get schema {id}: {text}")))?;
         Ok(Found { subject: found.subject.or(subject.map(str::to_owned)), ..found })
     }
@@ -120,7 +155,7 @@ impl Client {
             _ => (number.to_string(), Some(("deleted", "true"))),
         };
         let path = ["subjects", subject, "versions", &version];
-        let found = self.call(&Call { path: &path, query: query.as_slice(), body: None }).await;
+        let found = self.call(&Call::new(Method::GET, &path, query.as_slice())).await;
         found.map_err(|error| {
             error.map(|text| format!("cannot get version {version} of subject {subject:?}: {text}"))
         })
@@ -151,8 +186,8 @@ impl Client {
     }
 
     async fn submit(&self, path: &[&str], definition: &Definition, normalize: bool) -> Result<Found, Error> {
-        self.call(&Call { path, query: &[("normalize", &normalize.to_string())], body: Some(definition) })
-            .await
+        let query = [("normalize", if normalize { "true" } else { "false" })];
+        self.call(&Call::new(Method::POST, path, &query).with_body(definition)?).await
     }
 
     async fn call(&self, call: &Call<'_>) -> Result<Found, Error> {
@@ -171,9 +206,10 @@ impl Client {
         let unavailable =
             |reason: String| Error::Unavailable(format!("the schema registry is unavailable: {reason}"));
         let server = Url::parse(IN_PROCESS_URL).map_err(|error| unavailable(error.to_string()))?;
-        let body = call.body().map_err(|failure| unavailable(failure.reason))?;
         let url = call.url(&server);
-        let (status, body) = registry.respond(url.path(), url.query().unwrap_or_default(), body).await;
+        let (status, body) = registry
+            .respond(call.method.as_str(), url.path(), url.query().unwrap_or_default(), call.body.clone())
+            .await;
         let status = StatusCode::from_u16(status).map_err(|error| unavailable(error.to_string()))?;
         if status.is_server_error() {
             return Err(unavailable(explain(status, &body)));
@@ -182,7 +218,16 @@ impl Client {
     }
 }
 
-impl Call<'_> {
+impl<'a> Call<'a> {
+    fn new(method: Method, path: &'a [&'a str], query: &'a [(&'a str, &'a str)]) -> Self {
+        Self { method, path, query, body: None }
+    }
+
+    fn with_body(self, body: &impl Serialize) -> Result<Self, Error> {
+        let body = serde_json::to_vec(body).map_err(|error| Error::Invalid(error.to_string()))?;
+        Ok(Self { body: Some(body), ..self })
+    }
+
     fn url(&self, server: &Url) -> Url {
         let mut url = server.clone();
         if let Ok(mut path) = url.path_segments_mut() {
@@ -192,10 +237,6 @@ impl Call<'_> {
             url.query_pairs_mut().extend_pairs(self.query);
         }
         url
-    }
-
-    fn body(&self) -> Result<Option<Vec<u8>>, Failure> {
-        self.body.map(serde_json::to_vec).transpose().map_err(|error| Failure::permanent(error.to_string()))
     }
 }
 
@@ -235,10 +276,10 @@ impl Http {
     async fn attempt(&self, server: usize, call: &Call<'_>) -> Result<(StatusCode, Vec<u8>), Failure> {
         let (url, headers) = &self.settings.servers[server];
         let (url, headers) = (call.url(url), headers.clone());
-        let request = match call.body()? {
-            Some(body) => self.http.post(url).header(CONTENT_TYPE, MEDIA_TYPE).body(body),
-            None => self.http.get(url),
-        };
+        let mut request = self.http.request(call.method.clone(), url);
+        if let Some(body) = &call.body {
+            request = request.header(CONTENT_TYPE, MEDIA_TYPE).body(body.clone());
+        }
         let request = request.header(ACCEPT, format!("{MEDIA_TYPE}, application/json")).headers(headers);
         let mut response = request.timeout(self.settings.timeout).send().await?;
         let mut body = Vec::new();

@@ -25,7 +25,7 @@ pub enum Level {
 }
 
 impl Level {
-    const ALL: [Self; 7] = [
+    pub const ALL: [Self; 7] = [
         Self::None,
         Self::Backward,
         Self::BackwardTransitive,

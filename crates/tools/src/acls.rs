@@ -4,15 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::{self, Write as _};
 
-use kafka_protocol::messages::DeleteAclsRequest;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 
 use super::options::{ConnectAny, join};
 use super::users::Users;
 use super::{Output, Tool};
-use klamm_client::admin::access::{self, ANY};
+use klamm_client::admin::access::{self, ANY, Role};
 use klamm_client::cluster::Cluster;
-use klamm_client::failure::{Failure, check};
+use klamm_client::failure::Failure;
 use klamm_client::text;
 use klamm_security::acl::{self, AclParts, CLUSTER, Operation, Permission, ResourceType, WILDCARD};
 
@@ -224,27 +223,19 @@ impl Options {
         }
         for resource in resources {
             let mut operations = Vec::new();
-            match resource.kind {
-                ResourceType::Topic => {
-                    operations.extend(
-                        self.producer.then_some([O::Write, O::Describe, O::Create]).into_iter().flatten(),
-                    );
-                    operations.extend(self.consumer.then_some([O::Read, O::Describe]).into_iter().flatten());
-                }
-                ResourceType::Group if self.consumer => operations.push(O::Read),
-                ResourceType::TransactionalId if self.producer => operations.extend([O::Write, O::Describe]),
-                ResourceType::Cluster if self.idempotent => operations.push(O::IdempotentWrite),
-                ResourceType::Group
-                | ResourceType::TransactionalId
-                | ResourceType::Cluster
-                | ResourceType::DelegationToken
-                | ResourceType::User => {
-                    writeln!(
-                        io::stderr(),
-                        "Warning: --producer and --consumer have no entries for {resource}"
-                    )?;
-                    continue;
-                }
+            if self.producer {
+                operations.extend_from_slice(Role::Producer.operations(resource.kind));
+            }
+            if self.consumer {
+                operations.extend_from_slice(Role::Consumer.operations(resource.kind));
+            }
+            if self.idempotent && resource.kind == ResourceType::Cluster {
+                operations.push(O::IdempotentWrite);
+            }
+
+            if operations.is_empty() {
+                writeln!(io::stderr(), "Warning: --producer and --consumer have no entries for {resource}")?;
+                continue;
             }
             acls.insert(resource, self.entries(&operations)?);
         }
@@ -426,11 +417,7 @@ async fn remove(cluster: &Cluster, resource: &Resource, entries: &BTreeSet<Entry
     } else {
         entries.iter().map(|entry| filter(Some(entry))).collect()
     };
-    let response = cluster.ask_controller(DeleteAclsRequest::default().with_filters(filters)).await?;
-    response
-        .filter_results
-        .iter()
-        .try_for_each(|result| check(result.error_code, result.error_message.as_deref()))
+    access::delete_acls(cluster, filters).await
 }
 
 #[cfg(test)]

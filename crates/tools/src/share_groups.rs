@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
 
-use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
 use kafka_protocol::messages::share_group_describe_response::{DescribedGroup, Member};
-use kafka_protocol::messages::{DeleteShareGroupOffsetsRequest, GroupId, TopicName};
 
 use super::options::{Connect, join};
 use super::reset_offsets::{Reset, csv, print_plans, warn_of_missing_group};
@@ -15,7 +13,6 @@ use klamm_client::cluster::{Cluster, Coordinator};
 use klamm_client::failure::{Failure, check};
 use klamm_client::groups::share::{ShareOffset, alter_offsets, describe, offsets};
 use klamm_client::groups::{Committed, list};
-use klamm_client::text;
 use klamm_command::table::print_padded;
 
 const STATES: [&str; 3] = ["Stable", "Empty", "Dead"];
@@ -307,17 +304,7 @@ async fn delete_offsets(
     topics: &[String],
     output: Output<'_>,
 ) -> Result<(), Failure> {
-    let topics = topics
-        .iter()
-        .map(|topic| DeleteShareGroupOffsetsRequestTopic::default().with_topic_name(TopicName(text(topic))));
-    let request = DeleteShareGroupOffsetsRequest::default()
-        .with_group_id(GroupId(text(group)))
-        .with_topics(topics.collect());
-    let response = cluster.ask_coordinator(Coordinator::Group, group, request, |response| {
-        check(response.error_code, response.error_message.as_deref())?;
-        Ok(response.responses)
-    });
-    let results = match response.await {
+    let results = match klamm_client::groups::share::delete_offsets(cluster, group, topics).await {
         Ok(results) => results,
         Err(failure) => {
             writeln!(output, "\nError: {failure}")?;

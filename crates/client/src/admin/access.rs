@@ -9,26 +9,49 @@ use kafka_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
 use kafka_protocol::messages::create_acls_request::AclCreation;
+use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::describe_acls_response::DescribeAclsResource;
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
 use kafka_protocol::messages::describe_client_quotas_response::EntryData;
 use kafka_protocol::messages::describe_user_scram_credentials_request::UserName;
 use kafka_protocol::messages::describe_user_scram_credentials_response::DescribeUserScramCredentialsResult;
 use kafka_protocol::messages::{
-    AlterUserScramCredentialsRequest, CreateAclsRequest, DescribeAclsRequest, DescribeClientQuotasRequest,
-    DescribeUserScramCredentialsRequest,
+    AlterUserScramCredentialsRequest, CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest,
+    DescribeClientQuotasRequest, DescribeUserScramCredentialsRequest,
 };
 
 use crate::cluster::Cluster;
 use crate::failure::{Failure, check, unless};
 use crate::text;
 use klamm_base::error::ErrorCode;
-use klamm_security::acl::{AclParts, ResourceType};
+use klamm_security::acl::{AclParts, Operation, ResourceType};
 use klamm_security::sasl::scram::Hash;
 
 /// Matches every value in a filter of ACLs.
 pub const ANY: i8 = 1;
 const SALT_BYTES: usize = 16;
+
+/// Kind of client that has a preset of ACLs, as in `kafka-acls.sh --producer`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    Producer,
+    Consumer,
+}
+
+impl Role {
+    /// The operations that the preset allows on a resource of this type.
+    pub fn operations(self, kind: ResourceType) -> &'static [Operation] {
+        match (self, kind) {
+            (Self::Producer, ResourceType::Topic) => {
+                &[Operation::Write, Operation::Describe, Operation::Create]
+            }
+            (Self::Producer, ResourceType::TransactionalId) => &[Operation::Write, Operation::Describe],
+            (Self::Consumer, ResourceType::Topic) => &[Operation::Read, Operation::Describe],
+            (Self::Consumer, ResourceType::Group) => &[Operation::Read],
+            _ => &[],
+        }
+    }
+}
 
 /// Credential with a new salt.
 pub fn upsertion(user: &str, hash: Hash, iterations: NonZeroU32, password: &str) -> ScramCredentialUpsertion {
@@ -121,6 +144,31 @@ pub async fn create_acls(cluster: &Cluster, acls: &[AclParts]) -> Result<(), Fai
         .collect();
     let response = cluster.ask_controller(CreateAclsRequest::default().with_creations(creations)).await?;
     response.results.iter().try_for_each(|result| check(result.error_code, result.error_message.as_deref()))
+}
+
+/// Deletes all ACLs that match one of the filters.
+pub async fn delete_acls(cluster: &Cluster, filters: Vec<DeleteAclsFilter>) -> Result<(), Failure> {
+    let response = cluster.ask_controller(DeleteAclsRequest::default().with_filters(filters)).await?;
+
+    for result in &response.filter_results {
+        check(result.error_code, result.error_message.as_deref())?;
+        for acl in &result.matching_acls {
+            check(acl.error_code, acl.error_message.as_deref())?;
+        }
+    }
+    Ok(())
+}
+
+/// The filter that matches only this ACL.
+pub fn filter_of(acl: &AclParts) -> DeleteAclsFilter {
+    DeleteAclsFilter::default()
+        .with_resource_type_filter(acl.resource_type.code())
+        .with_resource_name_filter(Some(text(&acl.resource)))
+        .with_pattern_type_filter(acl.pattern_type.code())
+        .with_principal_filter(Some(text(&acl.principal)))
+        .with_host_filter(Some(text(&acl.host)))
+        .with_operation(acl.operation.code())
+        .with_permission_type(acl.permission.code())
 }
 
 /// The quotas of the entities that have exactly these components; all quotas without any.

@@ -117,23 +117,58 @@ pub async fn alter(
     name: &str,
     changes: &[(String, Option<String>)],
 ) -> Result<(), Failure> {
-    fn boxed<'a>(
-        cluster: &'a Cluster,
-        kind: Kind,
-        name: &'a str,
-        changes: &'a [(String, Option<String>)],
-    ) -> BoxFuture<'a, Result<(), Failure>> {
-        Box::pin(async move {
-            let configs = changes.iter().map(|(key, value)| {
-                AlterableConfig::default()
-                    .with_name(text(key))
-                    .with_config_operation(i8::from(value.is_none()))
-                    .with_value(value.as_deref().map(text))
-            });
-            send_changes(cluster, kind, name, configs.collect()).await
-        })
-    }
-    boxed(cluster, kind, name, changes).await
+    send(cluster, kind, name, alter_request(kind, name, changes)).await
+}
+
+/// Fails as [`alter`] would, and changes nothing.
+pub async fn validate(
+    cluster: &Cluster,
+    kind: Kind,
+    name: &str,
+    changes: &[(String, Option<String>)],
+) -> Result<(), Failure> {
+    send(cluster, kind, name, alter_request(kind, name, changes).with_validate_only(true)).await
+}
+
+fn alter_request(
+    kind: Kind,
+    name: &str,
+    changes: &[(String, Option<String>)],
+) -> IncrementalAlterConfigsRequest {
+    let configs = changes.iter().map(|(key, value)| {
+        AlterableConfig::default()
+            .with_name(text(key))
+            .with_config_operation(i8::from(value.is_none()))
+            .with_value(value.as_deref().map(text))
+    });
+    request_for(kind, name, configs.collect())
+}
+
+fn request_for(kind: Kind, name: &str, configs: Vec<AlterableConfig>) -> IncrementalAlterConfigsRequest {
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(kind as i8)
+        .with_resource_name(text(name))
+        .with_configs(configs);
+
+    IncrementalAlterConfigsRequest::default().with_resources(vec![resource])
+}
+
+fn send<'a>(
+    cluster: &'a Cluster,
+    kind: Kind,
+    name: &'a str,
+    request: IncrementalAlterConfigsRequest,
+) -> BoxFuture<'a, Result<(), Failure>> {
+    Box::pin(async move {
+        let response = match broker_of(cluster, kind, name) {
+            Some(broker) => cluster.ask_node(broker, request).await?,
+            None => cluster.ask_controller(request).await?,
+        };
+        response
+            .responses
+            .iter()
+            .try_for_each(|result| check(result.error_code, result.error_message.as_deref()))
+    })
 }
 
 /// Atomically adds comma-separated items to a list, unless it has them.
@@ -148,25 +183,7 @@ pub async fn append(
         .with_name(text(key))
         .with_config_operation(APPEND)
         .with_value(Some(text(items)));
-    send_changes(cluster, kind, name, vec![change]).await
-}
-
-async fn send_changes(
-    cluster: &Cluster,
-    kind: Kind,
-    name: &str,
-    changes: Vec<AlterableConfig>,
-) -> Result<(), Failure> {
-    let resource = AlterConfigsResource::default()
-        .with_resource_type(kind as i8)
-        .with_resource_name(text(name))
-        .with_configs(changes);
-    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    let response = match broker_of(cluster, kind, name) {
-        Some(broker) => cluster.ask_node(broker, request).await?,
-        None => cluster.ask_controller(request).await?,
-    };
-    response.responses.iter().try_for_each(|result| check(result.error_code, result.error_message.as_deref()))
+    send(cluster, kind, name, request_for(kind, name, vec![change])).await
 }
 
 /// The names of the resources that have configurations.

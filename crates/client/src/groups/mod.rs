@@ -10,9 +10,12 @@ use kafka_protocol::messages::consumer_group_describe_response::{self, Assignmen
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::list_groups_response::ListedGroup;
+use kafka_protocol::messages::offset_delete_request::{
+    OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
+};
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerProtocolAssignment, DeleteGroupsRequest, DescribeGroupsRequest,
-    GroupId, LeaveGroupRequest, ListGroupsRequest,
+    GroupId, LeaveGroupRequest, ListGroupsRequest, OffsetDeleteRequest,
 };
 use kafka_protocol::protocol::Decodable as _;
 
@@ -228,6 +231,40 @@ pub async fn delete(cluster: &Cluster, id: &str) -> Result<(), Failure> {
         })
     }
     boxed(cluster, id).await
+}
+
+/// Deletes committed offsets. Returns the result for each partition.
+pub async fn delete_offsets(
+    cluster: &Cluster,
+    group: &str,
+    partitions: &[TopicPartition],
+) -> Result<BTreeMap<TopicPartition, Result<(), Failure>>, Failure> {
+    let mut wanted = Vec::new();
+    for key in partitions {
+        wanted
+            .push((&*key.topic, OffsetDeleteRequestPartition::default().with_partition_index(key.partition)));
+    }
+    let topics = crate::admin::by_topic(wanted)
+        .map(|(name, partitions)| {
+            OffsetDeleteRequestTopic::default().with_name(name).with_partitions(partitions)
+        })
+        .collect();
+    let request = OffsetDeleteRequest::default().with_group_id(GroupId(text(group))).with_topics(topics);
+
+    let answered = cluster.ask_coordinator(Coordinator::Group, group, request, |response| {
+        check(response.error_code, None)?;
+        Ok(response.topics)
+    });
+
+    let mut results = BTreeMap::new();
+    for topic in answered.await? {
+        for partition in &topic.partitions {
+            let key =
+                TopicPartition { topic: topic.name.as_str().into(), partition: partition.partition_index };
+            results.insert(key, check(partition.error_code, None));
+        }
+    }
+    Ok(results)
 }
 
 async fn describe_classic(cluster: &Cluster, id: &str) -> Result<Group, Failure> {

@@ -6,8 +6,13 @@ use futures_util::future::BoxFuture;
 use kafka_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
+use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
+use kafka_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic;
 use kafka_protocol::messages::share_group_describe_response::DescribedGroup;
-use kafka_protocol::messages::{AlterShareGroupOffsetsRequest, GroupId, ShareGroupDescribeRequest};
+use kafka_protocol::messages::{
+    AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, GroupId, ShareGroupDescribeRequest,
+    TopicName,
+};
 
 use super::Committed;
 use crate::admin::by_topic;
@@ -76,6 +81,27 @@ pub async fn offsets_at(
         (group.group_id, result.map(|()| offsets))
     });
     Ok(groups.collect())
+}
+
+/// Deletes the offsets of a group without members in these topics. Returns the result for each topic.
+pub async fn delete_offsets(
+    cluster: &Cluster,
+    group: &str,
+    topics: &[String],
+) -> Result<Vec<DeleteShareGroupOffsetsResponseTopic>, Failure> {
+    let topics = topics
+        .iter()
+        .map(|topic| DeleteShareGroupOffsetsRequestTopic::default().with_topic_name(TopicName(text(topic))))
+        .collect();
+    let request =
+        DeleteShareGroupOffsetsRequest::default().with_group_id(GroupId(text(group))).with_topics(topics);
+
+    cluster
+        .ask_coordinator(Coordinator::Group, group, request, |response| {
+            check(response.error_code, response.error_message.as_deref())?;
+            Ok(response.responses)
+        })
+        .await
 }
 
 /// Sets start offsets of a group without members.

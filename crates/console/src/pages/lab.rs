@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::confirmation::{self, Change, Target, preview_field};
 use crate::error::{Error, Result};
 use crate::form::segment;
 use crate::ui::format::{clipped, number};
@@ -42,16 +43,19 @@ struct Page {
     paging: Paging,
 }
 
+fn no_lab() -> Error {
+    Error::not_found("The lab needs the option --lab, and all permissions on the cluster.")
+}
+
 async fn call<T: DeserializeOwned>(
     visit: &Visit,
     method: &'static str,
     path: &str,
     body: Value,
 ) -> Result<T> {
-    let absent = || Error::not_found("The lab needs the option --lab, and all permissions on the cluster.");
     let body = if body.is_null() { String::new() } else { body.to_string() };
     let (status, body) =
-        visit.session.lab().ok_or_else(absent)?.call(method, format!("/lab/clusters{path}"), body).await;
+        visit.session.lab().ok_or_else(no_lab)?.call(method, format!("/lab/clusters{path}"), body).await;
     let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let value: Value = serde_json::from_slice(&body).unwrap_or_default();
     if !status.is_success() {
@@ -82,31 +86,94 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
     Ok(visit.page(Section::Lab, "Lab", &page, || render(visit, &page, None)))
 }
 
-async fn apply(visit: &Visit) -> Result<Value> {
+/// A request to the lab, with its effect.
+struct Plan {
+    method: &'static str,
+    path: String,
+    body: Value,
+    change: Change,
+}
+
+fn change_of(title: &'static str, cluster: &str) -> Change {
+    Change::new(title, Target { kind: "cluster", name: cluster.to_owned(), path: "/lab".to_owned() })
+}
+
+fn plan_fault(visit: &Visit, is_rule: bool) -> Result<Plan> {
+    confirmation::only(&visit.form, &["action", "cluster", "text"])?;
+    let cluster = visit.form.text("cluster");
+    let text = visit.form.text("text");
+    let lab = visit.session.lab().ok_or_else(no_lab)?;
+
+    let mut change = change_of(if is_rule { "Add rule" } else { "Run event" }, cluster);
+    change.add(if is_rule { "Rule" } else { "Event" }, "none", text);
+    let deletes = if is_rule { lab.rule_deletes(text) } else { lab.event_deletes(text) };
+    if deletes {
+        change.add_loss("The event deletes records or committed offsets.".to_owned());
+    }
+
+    let path = format!("/{}/{}", segment(cluster), if is_rule { "faults" } else { "events" });
+    Ok(Plan { method: "POST", path, body: json!(text), change })
+}
+
+async fn plan(visit: &Visit) -> Result<Plan> {
     let form = &visit.form;
-    let cluster = format!("/{}", segment(form.text("cluster")));
+    let name = form.text("cluster");
     let actions = ["add-fault", "run-event", "remove-fault", "create-cluster", "delete-cluster"];
-    let (more, method, path, body): (&[&str], _, _, _) = match form.choice("action", &actions)? {
-        "add-fault" => (&["text"], "POST", format!("{cluster}/faults"), json!(form.text("text"))),
-        "run-event" => (&["text"], "POST", format!("{cluster}/events"), json!(form.text("text"))),
+
+    match form.choice("action", &actions)? {
+        "add-fault" => plan_fault(visit, true),
+        "run-event" => plan_fault(visit, false),
         "remove-fault" => {
+            confirmation::only(form, &["action", "cluster", "id"])?;
             let id: u64 = form.number("id")?.ok_or_else(|| Error::invalid("id: give the id of a rule."))?;
-            (&["id"], "DELETE", format!("{cluster}/faults/{id}"), Value::Null)
+
+            let mut change = change_of("Remove rule", name);
+            change.add(&format!("Rule {id}"), "exists", "removed");
+            Ok(Plan {
+                method: "DELETE",
+                path: format!("/{}/faults/{id}", segment(name)),
+                body: Value::Null,
+                change,
+            })
         }
         "create-cluster" => {
+            confirmation::only(form, &["action", "cluster", "nodes"])?;
             let body =
                 json!({"name": form.get("cluster"), "nodes": form.number::<i32>("nodes")?, "keep": true});
-            (&["nodes"], "POST", String::new(), body)
+
+            let mut change = change_of("Create cluster", name);
+            change.add("Cluster", "none", "running");
+            Ok(Plan { method: "POST", path: String::new(), body, change })
         }
-        _ => (&[], "DELETE", cluster, Value::Null),
-    };
-    form.only(&[&["action", "cluster"], more].concat())?;
-    call(visit, method, &path, body).await
+        _ => {
+            confirmation::only(form, &["action", "cluster"])?;
+            let clusters: Vec<Cluster> = call(visit, "GET", "", Value::Null).await?;
+            let cluster = clusters.iter().find(|cluster| cluster.name == name);
+            let cluster =
+                cluster.ok_or_else(|| Error::not_found(format!("There is no cluster {name:?}.")))?;
+
+            let mut change = change_of("Delete cluster", name);
+            change.add("Cluster", &format!("running at {}", cluster.bootstrap_servers), "deleted");
+            change.add_loss("The cluster will be deleted, with all of its topics and records.".to_owned());
+            Ok(Plan { method: "DELETE", path: format!("/{}", segment(name)), body: Value::Null, change })
+        }
+    }
+}
+
+async fn apply(visit: &Visit) -> Result<Response> {
+    visit.session.lab().ok_or_else(no_lab)?;
+    let Plan { method, path, body, change } = plan(visit).await?;
+    if let Some(response) = change.review(visit)? {
+        return Ok(response);
+    }
+
+    let result: Value = call(visit, method, &path, body).await?;
+    Ok(visit.finish(Done::LAB_CHANGED, "/lab", json!({"result": result})))
 }
 
 pub(crate) async fn change(visit: &Visit) -> Result<Response> {
     match apply(visit).await {
-        Ok(result) => Ok(visit.finish(Done::LAB_CHANGED, "/lab", json!({"result": result}))),
+        Ok(response) => Ok(response),
         Err(error) if visit.wants_json => Err(error),
         Err(error) => Ok(visit.html(
             error.status,
@@ -122,7 +189,7 @@ fn cluster_card(cluster: &Cluster, is_writable: bool) -> Markup {
         html! {
             form method="post" action="/lab" {
                 input type="hidden" name="cluster" value=(cluster.name);
-                @if let Some(id) = id { input type="hidden" name="id" value=(id); }
+                @if let Some(id) = id { input type="hidden" name="id" value=(id); } @else { (preview_field()) }
                 button.small.danger[id.is_none()] name="action" value=(action) aria-label=(label) { (text) }
             }
         }
@@ -146,7 +213,7 @@ fn cluster_card(cluster: &Cluster, is_writable: bool) -> Markup {
                 code.name { (cluster.bootstrap_servers) }
                 @if let Some(url) = &cluster.schema_registry_url { span.muted { "registry " code { (url) } } }
                 @if is_writable && cluster.name != "main" {
-                    div.actions { (button("delete-cluster", None, "Delete cluster", &format!("Delete cluster {}", cluster.name))) }
+                    div.actions { (button("delete-cluster", None, "Delete cluster…", &format!("Delete cluster {}", cluster.name))) }
                 }
             }
             @if cluster.faults.is_empty() { p.body.muted { "No fault rules" } } @else {

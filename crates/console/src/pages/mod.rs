@@ -10,6 +10,7 @@ pub(crate) mod overview;
 pub(crate) mod requests;
 pub(crate) mod schemas;
 pub(crate) mod search;
+mod settings;
 pub(crate) mod sql;
 pub(crate) mod topic;
 pub(crate) mod topics;

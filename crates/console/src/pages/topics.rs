@@ -9,9 +9,10 @@ use serde_json::json;
 use super::topic::settle;
 use crate::error::{Error, Result};
 use crate::form::{pairs, topic_path};
+use crate::query::settings::cleanup_policies;
 use crate::query::topics::{self, Summary};
 use crate::session::Detail;
-use crate::ui::format::{bytes, number, optional};
+use crate::ui::format::{UNKNOWN, bytes, number, optional};
 use crate::ui::layout::{Done, Section};
 use crate::ui::sort::Sort;
 use crate::ui::{self, Paging, Tone};
@@ -23,8 +24,16 @@ use klamm_security::acl::Operation;
 const BATCH_TOPICS: usize = 2_000;
 
 #[derive(Serialize)]
+struct Row {
+    #[serde(flatten)]
+    topic: Summary,
+    /// `None` without the permission.
+    cleanup_policy: Option<String>,
+}
+
+#[derive(Serialize)]
 struct List {
-    topics: Vec<Summary>,
+    topics: Vec<Row>,
     #[serde(flatten)]
     paging: Paging,
 }
@@ -100,6 +109,11 @@ pub(crate) async fn list(visit: &Visit) -> Result<Response> {
     if let Some(rank) = rank {
         sort.apply(&mut topics, |one, other| rank(one).cmp(&rank(other)));
     }
+
+    let mut policies =
+        cleanup_policies(visit, topics.iter().map(|topic| topic.name.as_str()).collect()).await;
+    let topics =
+        topics.into_iter().map(|topic| Row { cleanup_policy: policies.remove(&topic.name), topic }).collect();
     let list = List { topics, paging };
     Ok(visit.page(Section::Topics, "Topics", &list, || {
         let create = html! { @if !visit.console.is_read_only { a.button.primary href="/new-topic" { "Create topic" } } };
@@ -125,8 +139,8 @@ fn render(visit: &Visit, list: &List, sort: Sort<'_>) -> Markup {
     html! {
         div.card {
             @if list.paging.total > 0 {
-                (ui::sorted_table("Topics", &["Name", "Status", "#Partitions", "#Replicas", "#Records (at most)", "#Size"], Some(sort), &html! {
-                    @for topic in &list.topics {
+                (ui::sorted_table("Topics", &["Name", "Status", "#Partitions", "#Replicas", "#Records (at most)", "#Size", "Cleanup policy"], Some(sort), &html! {
+                    @for Row { topic, cleanup_policy } in &list.topics {
                         tr {
                             td.name { (ui::topic_link(&topic.name)) @if topic.is_internal { " " span.badge { "internal" } } }
                             td { (status(topic)) }
@@ -134,6 +148,7 @@ fn render(visit: &Visit, list: &List, sort: Sort<'_>) -> Markup {
                             td.number { (topic.replication_factor) }
                             td.number { (optional(topic.records, number)) }
                             td.number { (optional(topic.bytes, bytes)) }
+                            td { (cleanup_policy.as_deref().unwrap_or(UNKNOWN)) }
                         }
                     }
                 }))

@@ -1,4 +1,4 @@
-//! Topics with their partitions, offsets, sizes and settings.
+//! Topics with their partitions, offsets and sizes.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -13,9 +13,8 @@ use crate::visit::Visit;
 use klamm_base::error::ErrorCode;
 use klamm_base::text::similar;
 use klamm_base::types::{NodeId, Offset, TimestampMs, TopicPartition};
-use klamm_client::admin::configs::{self, Kind};
 use klamm_client::admin::nodes::log_dirs;
-use klamm_client::failure::{Failure, check};
+use klamm_client::failure::check;
 use klamm_client::offsets::{EARLIEST, LATEST, list_offsets_with};
 use klamm_client::reader::Chunks;
 use klamm_protocol::messages::describe_log_dirs::DescribableLogDirTopic;
@@ -217,40 +216,4 @@ pub(crate) async fn add_sizes(visit: &Visit, topics: &mut [Topic]) {
             partition.bytes = sizes.get(&(&topic.name, partition.partition)).copied();
         }
     }
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Setting {
-    pub(crate) name: String,
-    /// `None` if it is null or sensitive.
-    pub(crate) value: Option<String>,
-    pub(crate) is_sensitive: bool,
-    pub(crate) source: &'static str,
-}
-
-/// Settings of a topic or a broker: those that differ from the default first.
-pub(crate) async fn settings(
-    visit: &Visit,
-    kind: Kind,
-    name: &str,
-) -> std::result::Result<Vec<Setting>, Failure> {
-    let mut settings =
-        Vec::from_iter(configs::describe(&visit.cluster, kind, name).await?.into_iter().map(|config| {
-            Setting {
-                name: config.name.to_string(),
-                value: config.value.map(|value| value.to_string()),
-                is_sensitive: config.is_sensitive,
-                source: match config.config_source {
-                    1 => "topic",
-                    2 => "broker (dynamic)",
-                    3 => "cluster (dynamic)",
-                    4 => "broker (static)",
-                    _ => "default",
-                },
-            }
-        }));
-    settings.sort_by_cached_key(|setting| {
-        (setting.source != "topic", setting.source == "default", setting.name.clone())
-    });
-    Ok(settings)
 }

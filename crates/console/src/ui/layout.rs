@@ -65,25 +65,37 @@ pub(crate) struct Done(&'static str, &'static str);
 
 impl Done {
     pub(crate) const TOPIC_CREATED: Self = Self("topic-created", "The topic was created.");
-    pub(crate) const TOPIC_CONFIGURED: Self = Self("topic-configured", "The setting was changed.");
+    pub(crate) const SETTING_CHANGED: Self = Self("topic-configured", "The setting was changed.");
     pub(crate) const PARTITIONS_ADDED: Self = Self("partitions-added", "The partitions were added.");
-    pub(crate) const TOPIC_EMPTIED: Self = Self("topic-emptied", "The records were deleted.");
+    pub(crate) const RECORDS_DELETED: Self = Self("topic-emptied", "The records were deleted.");
     pub(crate) const TOPIC_DELETED: Self = Self("topic-deleted", "The topic was deleted.");
     pub(crate) const PRODUCED: Self = Self("produced", "The record was produced.");
     pub(crate) const OFFSETS_RESET: Self = Self("offsets-reset", "The offsets were reset.");
     pub(crate) const GROUP_DELETED: Self = Self("group-deleted", "The group was deleted.");
+    pub(crate) const OFFSETS_DELETED: Self = Self("offsets-deleted", "The offsets were deleted.");
+    pub(crate) const SCHEMA_REGISTERED: Self = Self("schema-registered", "The schema was registered.");
+    pub(crate) const SCHEMA_DELETED: Self = Self("schema-deleted", "The schemas were deleted.");
+    pub(crate) const COMPATIBILITY_SET: Self = Self("compatibility-set", "The compatibility was set.");
+    pub(crate) const ACLS_CREATED: Self = Self("acls-created", "The ACLs were created.");
+    pub(crate) const ACL_DELETED: Self = Self("acl-deleted", "The ACL was deleted.");
     pub(crate) const LAB_CHANGED: Self = Self("lab-changed", "The lab was changed.");
 
     pub(crate) fn named(name: &str) -> Option<Self> {
         let all = [
             Self::TOPIC_CREATED,
-            Self::TOPIC_CONFIGURED,
+            Self::SETTING_CHANGED,
             Self::PARTITIONS_ADDED,
-            Self::TOPIC_EMPTIED,
+            Self::RECORDS_DELETED,
             Self::TOPIC_DELETED,
             Self::PRODUCED,
             Self::OFFSETS_RESET,
             Self::GROUP_DELETED,
+            Self::OFFSETS_DELETED,
+            Self::SCHEMA_REGISTERED,
+            Self::SCHEMA_DELETED,
+            Self::COMPATIBILITY_SET,
+            Self::ACLS_CREATED,
+            Self::ACL_DELETED,
             Self::LAB_CHANGED,
         ];
         all.into_iter().find(|done| done.0 == name)

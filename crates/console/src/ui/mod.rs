@@ -200,6 +200,10 @@ pub(crate) fn field(form: &Form, name: &str, label: &str, placeholder: &str) -> 
     }
 }
 
+pub(crate) fn hidden(name: &str, value: &str) -> Markup {
+    html! { input type="hidden" name=(name) value=(value); }
+}
+
 /// A choice among values with their labels, which keeps the value of the form.
 pub(crate) fn select(form: &Form, name: &str, label: &str, options: &[(&str, &str)]) -> Markup {
     html! {

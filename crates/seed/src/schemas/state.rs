@@ -54,8 +54,13 @@ struct Pinned {
 }
 
 impl InProcess for Pinned {
-    fn respond(&self, path: &str, query: &str, body: Option<Vec<u8>>) -> BoxFuture<'_, (u16, Vec<u8>)> {
-        let method = if body.is_some() { "POST" } else { "GET" };
+    fn respond(
+        &self,
+        method: &str,
+        path: &str,
+        query: &str,
+        body: Option<Vec<u8>>,
+    ) -> BoxFuture<'_, (u16, Vec<u8>)> {
         let path =
             self.paths.get(&*percent_decode_str(path).decode_utf8_lossy()).map_or(path, String::as_str);
         let (response, _) = self.state.answer(&Request {

@@ -184,6 +184,13 @@ impl Event {
         Ok(())
     }
 
+    /// True if the event deletes records or committed offsets.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn deletes(&self) -> bool {
+        matches!(self.name, "compact" | "delete-records" | "forget-offsets" | "recreate-topic")
+    }
+
     /// Returns an argument's value; empty if it was not given.
     #[must_use]
     pub fn value(&self, key: &str) -> &str {

@@ -4,20 +4,14 @@ mod print;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kafka_protocol::messages::offset_delete_request::{
-    OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
-};
-use kafka_protocol::messages::{GroupId, OffsetDeleteRequest, TopicName};
-
 use super::options::{OptionalConnect, join};
 use super::reset_offsets::{Plans, Reset, partitions_of_topics, print_plans, warn_of_missing_group};
 use super::{Output, Tool};
 use klamm_base::types::TopicPartition;
-use klamm_client::cluster::{Cluster, Coordinator};
-use klamm_client::failure::{Failure, check};
+use klamm_client::cluster::Cluster;
+use klamm_client::failure::Failure;
 use klamm_client::groups::{Committed, Committer, Group, commit, committed, describe, list_consumer_groups};
 use klamm_client::offsets::{LATEST, list_offsets};
-use klamm_client::text;
 use klamm_protocol::pattern::{Alphabet, Pattern};
 
 pub(crate) use print::capitalised;
@@ -310,46 +304,25 @@ async fn delete_offsets(
     output: Output<'_>,
 ) -> Result<(), Failure> {
     let partitions = partitions_of_topics(cluster, topics).await?;
-    let mut by_topic: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for partition in &partitions {
-        let deleted = OffsetDeleteRequestPartition::default().with_partition_index(partition.partition);
-        by_topic.entry(partition.topic.to_string()).or_default().push(deleted);
-    }
-    let topics = by_topic.into_iter().map(|(name, partitions)| {
-        OffsetDeleteRequestTopic::default().with_name(TopicName(text(&name))).with_partitions(partitions)
-    });
-    let request =
-        OffsetDeleteRequest::default().with_group_id(GroupId(text(group))).with_topics(topics.collect());
-    let response = cluster.ask_coordinator(Coordinator::Group, group, request, |response| {
-        check(response.error_code, None)?;
-        Ok(response)
-    });
-    let mut results: BTreeMap<(String, i32), Result<(), Failure>> = BTreeMap::new();
-    match response.await {
-        Ok(response) => {
-            for topic in response.topics {
-                for partition in topic.partitions {
-                    let key = (topic.name.to_string(), partition.partition_index);
-                    results.insert(key, check(partition.error_code, None));
-                }
-            }
+    let results = match klamm_client::groups::delete_offsets(cluster, group, &partitions).await {
+        Ok(results) => {
             if results.values().all(Result::is_ok) {
                 writeln!(output, "Request succeeded for deleting offsets from group {group}.")?;
             } else {
                 print_error("Encountered some partition-level error, see the follow-up details.", output)?;
             }
+            results
         }
         Err(failure) => {
             print_error(&failure.to_string(), output)?;
-            let all = partitions.iter().map(|partition| (partition.topic.to_string(), partition.partition));
-            results.extend(all.map(|key| (key, Err(failure.clone()))));
+            partitions.iter().map(|partition| (partition.clone(), Err(failure.clone()))).collect()
         }
-    }
+    };
     let rows: Vec<_> = results
         .into_iter()
-        .map(|((topic, partition), result)| {
+        .map(|(key, result)| {
             let status = result.map_or_else(|e| format!("Error: {e}"), |()| "Successful".to_owned());
-            vec![topic, partition.to_string(), status]
+            vec![key.topic.to_string(), key.partition.to_string(), status]
         })
         .collect();
     writeln!(output)?;

@@ -16,13 +16,16 @@ use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, TimestampMs, is_internal_topic};
 use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
+use klamm_config::BrokerConfig;
 use klamm_console::{Detail, Finding, LabApi, OffsetsTopic, Session, Summary};
 use klamm_log::Partition;
 use klamm_metadata::TopicImage;
 use klamm_registry_client::InProcess;
-use klamm_registry_server::{Call, Server};
-use klamm_security::acl::{CLUSTER, Operation, ResourceType};
+use klamm_registry_server::Call;
+use klamm_security::acl::{AclParts, CLUSTER, Operation, ResourceType};
 use klamm_security::caller::Caller;
+use klamm_security::principal::Principal;
+use klamm_server::faults::rule::{Action, Event, Rule};
 use klamm_server::node::problems;
 use klamm_server::node::schemas::RegistryUser;
 
@@ -67,6 +70,14 @@ impl Session for User {
 
     fn may(&self, operation: Operation, resource: (ResourceType, &str)) -> bool {
         self.rights.would_pass(operation, resource)
+    }
+
+    fn lockouts(&self, added: &[AclParts], removed: &[AclParts]) -> Vec<(Principal, Operation)> {
+        self.rights.lockouts(added, removed)
+    }
+
+    fn node_config(&self) -> Arc<BrokerConfig> {
+        self.admin.broker.metadata.broker_config()
     }
 
     fn cluster_problems(&self) -> Vec<Finding> {
@@ -123,7 +134,12 @@ impl Session for User {
         if !is_readable || broker.metadata.image().topics.get(klamm_registry::TOPIC).is_none() {
             return None;
         }
-        Some(Arc::new(Registry { server: broker.schemas.server()?, user: Arc::clone(&self.rights) }))
+        Some(Arc::new(Registry(Arc::clone(&self.rights))))
+    }
+
+    fn served_registry(&self) -> Option<Arc<dyn InProcess>> {
+        self.admin.broker.schemas.url()?;
+        Some(Arc::new(Registry(Arc::clone(&self.rights))))
     }
 
     fn lab(&self) -> Option<&dyn LabApi> {
@@ -151,17 +167,29 @@ impl LabApi for User {
         };
         Box::pin(async move { call.await.unwrap_or((400, Vec::new())) })
     }
+
+    fn event_deletes(&self, event: &str) -> bool {
+        Event::parse(event).is_ok_and(|event| event.deletes())
+    }
+
+    fn rule_deletes(&self, rule: &str) -> bool {
+        Rule::parse(rule).is_ok_and(|rule| matches!(&rule.action, Action::Event(event) if event.deletes()))
+    }
 }
 
-struct Registry {
-    server: Arc<Server>,
-    user: Arc<RegistryUser>,
-}
+/// The node's registry, which the first request starts.
+struct Registry(Arc<RegistryUser>);
 
 impl InProcess for Registry {
-    fn respond(&self, path: &str, query: &str, body: Option<Vec<u8>>) -> BoxFuture<'_, (u16, Vec<u8>)> {
+    fn respond(
+        &self,
+        method: &str,
+        path: &str,
+        query: &str,
+        body: Option<Vec<u8>>,
+    ) -> BoxFuture<'_, (u16, Vec<u8>)> {
         let call = Call {
-            method: if body.is_some() { "POST" } else { "GET" }.to_owned(),
+            method: method.to_owned(),
             path: path.to_owned(),
             query: query.to_owned(),
             content_type: None,
@@ -169,7 +197,8 @@ impl InProcess for Registry {
             body: body.unwrap_or_default().into(),
         };
         Box::pin(async move {
-            let response = self.server.respond(call, self.user.clone()).await;
+            let Some(server) = self.0.broker.schemas.server() else { return (503, Vec::new()) };
+            let response = server.respond(call, self.0.clone()).await;
             (response.status, response.body.into_bytes())
         })
     }

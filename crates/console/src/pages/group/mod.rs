@@ -1,5 +1,6 @@
 //! `/groups/ID`: members, lag, timeline, and why the consumers are idle.
 
+pub(crate) mod delete;
 mod diagnosis;
 pub(crate) mod reset;
 
@@ -8,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
-use serde_json::json;
 
 use super::groups::{history, lag_points, lag_text, state_badge};
 use crate::error::{Error, Result};
@@ -18,7 +18,7 @@ use crate::query::positions::Positions;
 use crate::query::{nodes, topics, transactions};
 use crate::ui::chart::chart;
 use crate::ui::format::{UNKNOWN, clipped, compact, number, optional, some, time};
-use crate::ui::layout::{Done, Section};
+use crate::ui::layout::Section;
 use crate::ui::{self, Paging, Tone};
 use crate::visit::Visit;
 use diagnosis::{Doubt, Facts, Finding};
@@ -212,15 +212,6 @@ pub(crate) async fn page(visit: &Visit, id: &str) -> Result<Response> {
     Ok(visit.page(Section::Groups, id, &page, || render(visit, id, &page)))
 }
 
-pub(crate) async fn delete(visit: &Visit, id: &str) -> Result<Response> {
-    visit.form.only(&["confirm"])?;
-    if visit.form.text("confirm") != id {
-        return Err(Error::invalid("confirm: type the id of the group. Nothing was deleted."));
-    }
-    klamm_client::groups::delete(&visit.cluster, id).await?;
-    Ok(visit.finish(Done::GROUP_DELETED, "/groups", json!({"id": id})))
-}
-
 fn members(page: &Page) -> Markup {
     let rows = html! {
         @for member in page.members.iter().take(MEMBERS_SHOWN) {
@@ -333,16 +324,8 @@ fn render(visit: &Visit, id: &str, page: &Page) -> Markup {
                 (ui::card("Rebalance timeline", &timeline(&page.events)))
             }
         }))
-        @if offers(Operation::Delete) && page.members.is_empty() {
-            (ui::card("Delete group", &html! {
-                form.body.narrow method="post" action={ (path) "/delete" } {
-                    p.muted { "Deletes the group and its committed offsets permanently." }
-                    div.toolbar {
-                        label { "Type the group's id to delete it" input name="confirm" autocomplete="off"; }
-                        button.danger { "Delete group" }
-                    }
-                }
-            }))
+        @if let Some(group) = &page.group {
+            (delete::cards(visit, group, &page.partitions.iter().map(|row| &*row.position.topic).collect(), !page.members.is_empty()))
         }
     }
 }

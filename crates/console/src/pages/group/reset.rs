@@ -8,7 +8,9 @@ use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::json;
 
+use super::delete::{stored_offsets, target};
 use super::{absent, commits_of, find};
+use crate::confirmation;
 use crate::error::{Error, Result};
 use crate::form::{Form, group_path};
 use crate::query::groups::{Group, Logs, Position};
@@ -21,6 +23,7 @@ use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, TimestampMs, TopicPartition};
 use klamm_client::groups::share::alter_offsets;
 use klamm_client::groups::{Committed, Committer, commit};
+use klamm_security::acl::Operation;
 
 const TARGETS: [(&str, &str); 5] = [
     ("earliest", "Earliest"),
@@ -97,6 +100,8 @@ struct Preview {
     changes: Vec<Change>,
     /// The parameter of the request that applies the changes.
     offsets: String,
+    /// The parameter that makes this request fail if the group's offsets have moved meanwhile.
+    seen: String,
 }
 
 /// Writes offsets as `orders:0=5,1=7 payments:0=3`.
@@ -156,7 +161,34 @@ async fn plan(visit: &Visit, group: &Group) -> Result<Preview> {
         .iter()
         .map(|key| target.change(Position::new(key, commits.get(key), &logs), at_time.get(key).copied()));
     let changes = changes.collect::<Result<Vec<_>>>()?;
-    Ok(Preview { offsets: write_offsets(&changes), changes })
+
+    let mut old = BTreeMap::new();
+    let mut new = BTreeMap::new();
+    for Change { position, new_offset, .. } in &changes {
+        old.extend(position.committed_offset.map(|offset| (position.key(), offset)));
+        new.insert(position.key(), Committed { offset: *new_offset, leader_epoch: None });
+    }
+    let seen = effect_of(visit, group, &old, &new).fingerprint();
+    Ok(Preview { offsets: write_offsets(&changes), changes, seen })
+}
+
+fn effect_of(
+    visit: &Visit,
+    group: &Group,
+    old: &BTreeMap<TopicPartition, Offset>,
+    new: &BTreeMap<TopicPartition, Committed>,
+) -> confirmation::Change {
+    let mut change = confirmation::Change::new("Reset offsets", target(&group.id));
+    change.needs(visit, Operation::Read, group.resource());
+    for (key, committed) in new {
+        let old = old.get(key).map_or("none".to_owned(), Offset::to_string);
+        change.add(&format!("Offset in {key}"), &old, &committed.offset.to_string());
+    }
+
+    if group.state != "Empty" {
+        change.add_note(HAS_MEMBERS.to_owned());
+    }
+    change
 }
 
 async fn resettable(visit: &Visit, id: &str) -> Result<Group> {
@@ -193,11 +225,18 @@ const HAS_MEMBERS: &str =
     "Offsets can be reset only while the group has no members. Stop its consumers first.";
 
 pub(crate) async fn apply(visit: &Visit, id: &str) -> Result<Response> {
-    visit.form.only(&["offsets"])?;
+    confirmation::only(&visit.form, &["offsets"])?;
     let plan = parse_offsets(visit.form.text("offsets")).ok_or_else(|| {
         Error::invalid("offsets: expected the value from the preview, such as orders:0=5,1=7.")
     })?;
-    let applied = if resettable(visit, id).await?.is_share() {
+
+    let group = resettable(visit, id).await?;
+    let old = stored_offsets(visit, &group).await?;
+    if let Some(response) = effect_of(visit, &group, &old, &plan).review(visit)? {
+        return Ok(response);
+    }
+
+    let applied = if group.is_share() {
         alter_offsets(&visit.cluster, id, &plan).await
     } else {
         commit(&visit.cluster, id, &Committer::without_member(), &plan).await
@@ -242,7 +281,7 @@ fn effect(moved: Option<i64>) -> String {
 fn render(
     visit: &Visit,
     group: &Group,
-    Preview { changes, offsets }: &Preview,
+    Preview { changes, offsets, seen }: &Preview,
     failure: Option<&str>,
 ) -> Markup {
     let path = group_path(&group.id);
@@ -289,7 +328,8 @@ fn render(
                             (again, skipped) => { "up to " (count(again, "record")) " would be read again and " (number(skipped)) " skipped." }
                         }
                     }
-                    input type="hidden" name="offsets" value=(offsets);
+                    (ui::hidden("offsets", offsets))
+                    (ui::hidden("seen", seen))
                     @if !visit.console.is_read_only { button.primary { "Reset offsets" } }
                 }
             }))

@@ -1,5 +1,6 @@
 //! `/topics/NAME`: the frame of a topic's pages, its partitions and its groups.
 
+pub(crate) mod delete;
 pub(crate) mod download;
 mod parts;
 pub(crate) mod produce;
@@ -7,18 +8,17 @@ pub(crate) mod record;
 pub(crate) mod records;
 pub(crate) mod settings;
 
-use std::time::Duration;
-
 use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 
 use super::groups::{self as group_list, Row};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::form::{topic_path, url};
 use crate::query::groups::{self as group_query, Logs};
 use crate::query::positions::Positions;
 use crate::query::topics::{self, Partition, Summary, Topic};
+use crate::query::wait_until;
 use crate::records::encoding::{Choice, PARAMETERS};
 use crate::ui::format::{bytes, number, optional, some};
 use crate::ui::layout::Section;
@@ -26,17 +26,23 @@ use crate::ui::{self, Paging, Tone};
 use crate::visit::Visit;
 use klamm_security::acl::Operation;
 
-const SETTLE_ATTEMPTS: usize = 100;
-const SETTLE_PAUSE: Duration = Duration::from_millis(20);
-
-/// Waits briefly until this node's metadata has a change that the controller has made, so that the next page shows it.
+/// Waits briefly until this node's metadata has a change of the topic.
 pub(super) async fn settle(visit: &Visit, name: &str, is_changed: impl Fn(Option<&Topic>) -> bool) {
-    for _ in 0..SETTLE_ATTEMPTS {
-        if topics::named(visit, [name].into_iter()).await.is_ok_and(|found| is_changed(found.first())) {
-            return;
-        }
-        tokio::time::sleep(SETTLE_PAUSE).await;
+    wait_until(|| async {
+        topics::named(visit, [name].into_iter()).await.is_ok_and(|found| is_changed(found.first()))
+    })
+    .await;
+}
+
+/// The topic, unless it is one whose loss or repartitioning would damage the cluster.
+async fn changeable(visit: &Visit, name: &str) -> Result<Topic> {
+    let topic = topics::one(visit, name).await?;
+    if topic.is_internal {
+        return Err(Error::invalid(format!(
+            "{name} is an internal topic. The console only changes its settings."
+        )));
     }
+    Ok(topic)
 }
 
 /// A topic with its offsets and sizes.
@@ -116,6 +122,10 @@ struct Partitions {
 
 pub(crate) async fn partitions(visit: &Visit, name: &str) -> Result<Response> {
     visit.form.only(&["page"])?;
+    show_partitions(visit, name, None).await
+}
+
+async fn show_partitions(visit: &Visit, name: &str, failure: Option<Error>) -> Result<Response> {
     let topic = load(visit, name).await?;
     let mut partitions = topic.partitions.clone();
     let data =
@@ -130,7 +140,7 @@ pub(crate) async fn partitions(visit: &Visit, name: &str) -> Result<Response> {
         "#Records (at most)",
         "#Size",
     ];
-    Ok(visit.page(Section::Topics, name, &data, || {
+    let content = || {
         let rows = html! {
             @for partition in &data.partitions {
                 tr {
@@ -145,11 +155,24 @@ pub(crate) async fn partitions(visit: &Visit, name: &str) -> Result<Response> {
                 }
             }
         };
+        let table = ui::table("Partitions", &columns, &rows);
         html! {
             (frame(visit, &topic, "Partitions"))
-            (ui::live(visit, &html! { div.card { (ui::table("Partitions", &columns, &rows)) (data.paging.links(visit)) } }))
+            // The address of a failed action is not that of a page.
+            @if let Some(error) = &failure {
+                (ui::failure(Some(&error.message)))
+                div.card { (table) }
+            } @else {
+                (ui::live(visit, &html! { div.card { (table) (data.paging.links(visit)) } }))
+            }
+            (delete::partition_card(visit, &topic))
         }
-    }))
+    };
+
+    Ok(match &failure {
+        None => visit.page(Section::Topics, name, &data, content),
+        Some(error) => visit.html(error.status, Section::Topics, name, &content()),
+    })
 }
 
 #[derive(Serialize)]

@@ -1,28 +1,33 @@
-//! A topic's settings, and the actions that change or delete it.
+//! A topic's settings, and the actions that change them or add partitions.
 
-use axum::http::StatusCode;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use axum::response::Response;
 use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::json;
 
-use super::{SETTLE_ATTEMPTS, SETTLE_PAUSE, frame, load, settle};
+use super::{changeable, delete, frame, load, settle};
+use crate::confirmation::{self, Change, Target, preview_field};
+use crate::deletion;
 use crate::error::{Error, Result};
 use crate::form::topic_path;
-use crate::query::topics::{self, Setting, Topic};
-use crate::ui::format::{clipped, count, duration};
+use crate::pages::settings::{Edit, Editor, Transition, add_transitions, add_unknown_default, value_text};
+use crate::query::settings::{self, Setting, Source};
+use crate::query::topics::Topic;
+use crate::query::wait_until;
+use crate::ui;
+use crate::ui::format::{count, number};
 use crate::ui::layout::{Done, Section};
-use crate::ui::{self, Tone};
 use crate::visit::Visit;
-use klamm_base::error::ErrorCode;
-use klamm_base::types::TopicPartition;
+use klamm_base::types::NodeId;
 use klamm_client::admin;
 use klamm_client::admin::configs::{self, Kind};
-use klamm_client::failure::unless;
+use klamm_config::key::find;
+use klamm_config::topic::{TOPIC_KEYS, broker_synonyms};
+use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_security::acl::{Operation, ResourceType};
-
-/// Offset of DeleteRecords for the high watermark.
-const HIGH_WATERMARK: i64 = -1;
 
 #[derive(Serialize)]
 struct Settings {
@@ -30,251 +35,225 @@ struct Settings {
     settings: Option<Vec<Setting>>,
 }
 
-async fn describe(visit: &Visit, name: &str) -> Result<Vec<Setting>> {
-    Ok(topics::settings(visit, Kind::Topic, name).await?)
+fn path_of(topic: &str) -> String {
+    format!("{}/settings", topic_path(topic))
+}
+
+pub(super) fn target(topic: &str) -> Target {
+    Target { kind: "topic", name: topic.to_owned(), path: path_of(topic) }
+}
+
+/// `None` without the permission.
+async fn describe(visit: &Visit, topic: &str) -> Result<Option<Vec<Setting>>> {
+    if !visit.session.may(Operation::DescribeConfigs, (ResourceType::Topic, topic)) {
+        return Ok(None);
+    }
+    settings::of_topic(visit, topic).await.map(Some)
+}
+
+fn own_values(settings: &[Setting]) -> BTreeMap<String, String> {
+    let own = settings.iter().filter(|setting| setting.source == Source::Topic);
+    own.filter_map(|setting| Some((setting.name.clone(), setting.value.clone()?))).collect()
 }
 
 async fn show(visit: &Visit, name: &str, failure: Option<Error>) -> Result<Response> {
     let topic = load(visit, name).await?;
-    let may_describe = visit.session.may(Operation::DescribeConfigs, topic.resource());
-    let data = Settings { settings: if may_describe { Some(describe(visit, name).await?) } else { None } };
-    let content =
-        || render(visit, &topic, data.settings.as_deref(), failure.as_ref().map(|error| &*error.message));
-    Ok(match failure.as_ref().map_or(StatusCode::OK, |error| error.status) {
-        StatusCode::OK => visit.page(Section::Topics, name, &data, content),
-        status => visit.html(status, Section::Topics, name, &content()),
+    let data = Settings { settings: describe(visit, name).await? };
+    let settings = data.settings.as_deref();
+
+    Ok(match failure {
+        None => visit.page(Section::Topics, name, &data, || render(visit, &topic, settings, None)),
+        Some(error) => visit.html(
+            error.status,
+            Section::Topics,
+            name,
+            &render(visit, &topic, settings, Some(&error.message)),
+        ),
     })
 }
 
 pub(crate) async fn page(visit: &Visit, name: &str) -> Result<Response> {
-    visit.form.only(&[])?;
+    visit.form.only(&["name"])?;
     show(visit, name, None).await
 }
 
-/// Goes to the next page, or shows the error above the forms.
-async fn conclude(
-    visit: &Visit,
-    name: &str,
-    (done, next): (Done, &str),
-    result: Result<()>,
-) -> Result<Response> {
+/// Shows the error of an action above the forms.
+pub(super) async fn conclude(visit: &Visit, name: &str, result: Result<Response>) -> Result<Response> {
     match result {
-        Ok(()) => Ok(visit.finish(done, next, json!({"name": name}))),
-        Err(error) if visit.wants_json => Err(error),
-        Err(error) => show(visit, name, Some(error)).await,
+        Err(error) if !visit.wants_json => show(visit, name, Some(error)).await,
+        result => result,
     }
+}
+
+/// The configurations from which topics inherit. Each node applies its own.
+struct Defaults {
+    by_node: BTreeMap<NodeId, Arc<BrokerConfig>>,
+    unknown_nodes: Vec<NodeId>,
+}
+
+async fn defaults(visit: &Visit, key: &str) -> Result<Defaults> {
+    let mut by_node = BTreeMap::from([(visit.console.node.id, visit.session.node_config())]);
+    let mut unknown_nodes = Vec::new();
+    if !deletion::is_affected_by(key) {
+        return Ok(Defaults { by_node, unknown_nodes });
+    }
+
+    for (node, layers) in settings::layers_of_all(visit).await? {
+        if node == visit.console.node.id {
+            continue;
+        }
+        match layers {
+            Some(layers) => _ = by_node.insert(node, Arc::new(settings::config_of(&layers)?)),
+            None => unknown_nodes.push(node),
+        }
+    }
+    Ok(Defaults { by_node, unknown_nodes })
+}
+
+async fn effect_of(visit: &Visit, topic: &str, edit: &Edit<'_>) -> Result<Change> {
+    let name = edit.name;
+    let mut change = Change::new(edit.title(), target(topic));
+
+    let Some(described) = describe(visit, topic).await? else {
+        change.add(name, "unknown", &value_text(name, edit.value));
+        if deletion::is_affected_by(name) {
+            change.add_loss(
+                "This setting can delete records, and you may not see its present value.".to_owned(),
+            );
+        }
+        return Ok(change);
+    };
+    // A broker accepts the reset of any name.
+    if edit.value.is_none() && described.iter().all(|setting| setting.name != name) {
+        return Err(Error::invalid(format!("reset: a topic has no setting {name:?}.")));
+    }
+
+    let old = own_values(&described);
+    let mut new = old.clone();
+    edit.apply_to(&mut new);
+
+    let defaults = defaults(visit, name).await?;
+    let mut transitions = Vec::new();
+    for (node, broker) in &defaults.by_node {
+        let default = settings::topic_default(broker, name);
+        let transition = Transition {
+            old: old.get(name).or(default.as_ref()).cloned(),
+            new: new.get(name).or(default.as_ref()).cloned(),
+        };
+        transitions.push((*node, transition));
+
+        for loss in
+            deletion::of_topic(&TopicConfig::resolve(&old, broker), &TopicConfig::resolve(&new, broker))
+        {
+            change.add_loss(loss);
+        }
+    }
+    add_transitions(&mut change, name, transitions);
+
+    if edit.value.is_none() && old.contains_key(name) && !broker_synonyms(name).is_empty() {
+        change.add_note("The topic will follow the brokers' default, also when that changes.".to_owned());
+        add_unknown_default(&mut change, &defaults.unknown_nodes);
+    }
+    Ok(change)
+}
+
+async fn request_edit(visit: &Visit, topic: &str) -> Result<Response> {
+    confirmation::only(&visit.form, &["name", "value", "reset"])?;
+    let edit = Edit::parse(&visit.form)?;
+    let changes = edit.changes();
+
+    configs::validate(&visit.cluster, Kind::Topic, topic, &changes).await?;
+    if let Some(response) = effect_of(visit, topic, &edit).await?.review(visit)? {
+        return Ok(response);
+    }
+    configs::alter(&visit.cluster, Kind::Topic, topic, &changes).await?;
+
+    wait_until(|| async {
+        let Ok(Some(settings)) = describe(visit, topic).await else { return true };
+        own_values(&settings).get(edit.name).map(String::as_str) == edit.value
+    })
+    .await;
+    Ok(visit.finish(Done::SETTING_CHANGED, &path_of(topic), json!({"name": topic})))
 }
 
 pub(crate) async fn alter(visit: &Visit, topic: &str) -> Result<Response> {
-    let altered = async {
-        visit.form.only(&["name", "value", "reset"])?;
-        let (name, value) = match (visit.form.get("name"), visit.form.get("reset"), visit.form.text("value"))
-        {
-            (Some(name), None, value) => (name.trim(), Some(value.trim())),
-            (None, Some(name), "") => (name, None),
-            _ => {
-                return Err(Error::invalid(
-                    "Give either name and value, or reset with the name of a setting.",
-                ));
-            }
-        };
-        visit.form.require_short()?;
-        if value == Some("") {
-            return Err(Error::invalid("value: it is empty. To restore the default, reset the setting."));
-        }
-        // A broker accepts the reset of any name.
-        if value.is_none()
-            && visit.session.may(Operation::DescribeConfigs, (ResourceType::Topic, topic))
-            && describe(visit, topic).await?.iter().all(|setting| setting.name != name)
-        {
-            return Err(Error::invalid(format!("reset: a topic has no setting {name:?}.")));
-        }
-        configs::alter(&visit.cluster, Kind::Topic, topic, &[(name.to_owned(), value.map(str::to_owned))])
-            .await?;
-        // As for other changes, the next page should show this one.
-        for _ in 0..SETTLE_ATTEMPTS {
-            let Ok(settings) = describe(visit, topic).await else { break };
-            let own = settings.iter().find(|setting| setting.name == name && setting.source == "topic");
-            if own.and_then(|setting| setting.value.as_deref()) == value {
-                break;
-            }
-            tokio::time::sleep(SETTLE_PAUSE).await;
-        }
-        Ok(())
-    };
-    conclude(
-        visit,
-        topic,
-        (Done::TOPIC_CONFIGURED, &format!("{}/settings", topic_path(topic))),
-        altered.await,
-    )
-    .await
+    conclude(visit, topic, request_edit(visit, topic).await).await
 }
 
-/// The topic, unless it is one whose loss or repartitioning would damage the cluster.
-async fn changeable(visit: &Visit, name: &str) -> Result<Topic> {
-    let topic = topics::one(visit, name).await?;
-    if topic.is_internal {
-        return Err(Error::invalid(format!(
-            "{name} is an internal topic. The console only changes its settings."
-        )));
+async fn request_partitions(visit: &Visit, name: &str) -> Result<Response> {
+    confirmation::only(&visit.form, &["count"])?;
+    let topic = changeable(visit, name).await?;
+    let count: i32 = visit
+        .form
+        .number("count")?
+        .ok_or_else(|| Error::invalid("count: give the new number of partitions."))?;
+
+    let mut change = Change::new("Add partitions", target(name));
+    change.needs(visit, Operation::Alter, topic.resource());
+    change.add("Partitions", &number(topic.partitions.len()), &number(count));
+    change.add_note(
+        "New records of a key may go to another partition. Partitions cannot be removed.".to_owned(),
+    );
+    if let Some(response) = change.review(visit)? {
+        return Ok(response);
     }
-    Ok(topic)
+
+    admin::topics::add_partitions(&visit.cluster, count, [(name, None)]).await?;
+    settle(visit, name, |topic| {
+        topic.is_none_or(|topic| i32::try_from(topic.partitions.len()).is_ok_and(|has| has >= count))
+    })
+    .await;
+    Ok(visit.finish(
+        Done::PARTITIONS_ADDED,
+        &format!("{}/partitions", topic_path(name)),
+        json!({"name": name}),
+    ))
 }
 
 pub(crate) async fn add_partitions(visit: &Visit, name: &str) -> Result<Response> {
-    let added = async {
-        visit.form.only(&["count"])?;
-        changeable(visit, name).await?;
-        let count: i32 = visit
-            .form
-            .number("count")?
-            .ok_or_else(|| Error::invalid("count: give the new number of partitions."))?;
-        admin::topics::add_partitions(&visit.cluster, count, [(name, None)]).await?;
-        settle(visit, name, |topic| {
-            topic.is_none_or(|topic| i32::try_from(topic.partitions.len()).is_ok_and(|has| has >= count))
-        })
-        .await;
-        Ok(())
-    };
-    conclude(visit, name, (Done::PARTITIONS_ADDED, &format!("{}/partitions", topic_path(name))), added.await)
-        .await
+    conclude(visit, name, request_partitions(visit, name).await).await
 }
 
-async fn confirmed(visit: &Visit, name: &str) -> Result<Topic> {
-    visit.form.only(&["confirm"])?;
-    if visit.form.text("confirm") != name {
-        return Err(Error::invalid(format!(
-            "confirm: type the name of the topic, {name}. Nothing was deleted."
-        )));
-    }
-    changeable(visit, name).await
-}
-
-async fn delete_records(visit: &Visit, topic: &Topic) -> Result<()> {
-    if let Some(offline) = topic.partitions.iter().find(|partition| partition.leader.is_none()) {
-        return Err(Error::unavailable(format!(
-            "Partition {} has no leader. Nothing was deleted.",
-            offline.partition
-        )));
-    }
-    let partitions = topic.partitions.iter().map(|one| {
-        (TopicPartition { topic: topic.name.as_str().into(), partition: one.partition }, HIGH_WATERMARK)
-    });
-    let results = admin::topics::delete_records(&visit.cluster, partitions.collect()).await;
-    let failed = |error: Error| Error {
-        message: format!("{} Some partitions may still have their records.", error.message),
-        ..error
-    };
-    for result in results.into_values() {
-        if unless(ErrorCode::PolicyViolation, result).map_err(|failure| failed(failure.into()))?.is_none() {
-            return Err(Error::invalid(
-                "A compacted topic cannot be emptied. Set cleanup.policy to compact,delete first, and back to compact afterwards: otherwise retention also deletes the keys that are written later.",
-            ));
-        }
-    }
-    Ok(())
-}
-
-pub(crate) async fn empty(visit: &Visit, name: &str) -> Result<Response> {
-    let emptied = async { delete_records(visit, &confirmed(visit, name).await?).await };
-    conclude(visit, name, (Done::TOPIC_EMPTIED, &topic_path(name)), emptied.await).await
-}
-
-pub(crate) async fn delete(visit: &Visit, name: &str) -> Result<Response> {
-    let deleted = async {
-        let id = confirmed(visit, name).await?.id;
-        admin::topics::delete_by_id(&visit.cluster, id).await?;
-        settle(visit, name, |topic| topic.is_none_or(|topic| topic.id != id)).await;
-        Ok(())
-    };
-    conclude(visit, name, (Done::TOPIC_DELETED, "/topics"), deleted.await).await
-}
-
-/// Table of settings. With an address to post to, the topic's own have a button that resets them.
-pub(crate) fn table(settings: &[Setting], reset: Option<&str>) -> Markup {
-    let rows = html! {
-        @for Setting { name, value, is_sensitive, source } in settings {
-            tr {
-                td.name.long { code { (name) } }
-                td.name {
-                    @match value {
-                        Some(value) => {
-                            code { (clipped(value, 500)) }
-                            @if let (true, Ok(ms @ 60_000..1_000_000_000_000)) = (name.ends_with(".ms"), value.parse()) { " " span.muted { "(" (duration(ms)) ")" } }
-                        }
-                        None => span.muted { @if *is_sensitive { "hidden" } @else { "not set" } },
-                    }
-                }
-                td {
-                    div.actions {
-                        @if *source == "default" { span.muted { (source) } } @else { (ui::badge(Tone::Info, source)) }
-                        @if let (Some(action), "topic") = (reset, *source) {
-                            form method="post" action=(action) { button.small name="reset" value=(name) aria-label={ "Reset " (name) } { "Reset" } }
-                        }
-                    }
-                }
+fn partitions_card(topic: &Topic) -> Markup {
+    let form = html! {
+        form.body method="post" action={ (topic_path(&topic.name)) "/partitions" } {
+            p.muted { "The topic has " (count(topic.partitions.len(), "partition")) "." }
+            (preview_field())
+            div.toolbar {
+                label { "New number of partitions" input type="number" name="count" min=(topic.partitions.len() + 1) required; }
+                button { "Add partitions…" }
             }
         }
     };
-    ui::table("Settings", &["Name", "Value", "Source"], &rows)
+    ui::card("Add partitions", &form)
 }
 
 fn render(visit: &Visit, topic: &Topic, settings: Option<&[Setting]>, failure: Option<&str>) -> Markup {
-    let path = topic_path(&topic.name);
-    let offers = |operation| visit.offers(operation, topic.resource());
-    let alter = offers(Operation::AlterConfigs).then(|| format!("{path}/settings"));
-    let destructive = |action: &str, title: &str, text: &str| {
-        ui::card(
-            title,
-            &html! {
-                form.body method="post" action={ (path) "/" (action) } {
-                    p.muted { (text) }
-                    div.toolbar {
-                        label { "Type the topic's name to " (action) " it" input name="confirm" required autocomplete="off"; }
-                        button.danger { (title) }
-                    }
-                }
-            },
-        )
+    let path = path_of(&topic.name);
+    let editor = Editor {
+        visit,
+        path: &path,
+        is_writable: visit.offers(Operation::AlterConfigs, topic.resource()),
+        key_of: |name| find(TOPIC_KEYS, name),
     };
+    let names: Vec<&str> = TOPIC_KEYS.iter().map(|key| key.name).collect();
+
     html! {
         (frame(visit, topic, "Settings"))
         (ui::failure(failure))
+        (editor.form(settings.unwrap_or_default()))
         section.card {
             h2 { "Settings" }
-            @if let Some(action) = &alter {
-                form.body method="post" action=(action) {
-                    div.toolbar {
-                        label { "Setting" input name="name" value=(visit.form.text("name")) list="names" required autocomplete="off" placeholder="retention.ms"; }
-                        (ui::field(&visit.form, "value", "New value", ""))
-                        button.primary { "Set" }
-                    }
-                    datalist #names { @for setting in settings.unwrap_or_default() { option value=(setting.name) {} } }
-                }
-            }
+            (editor.chooser(&names))
             @match settings {
-                Some(settings) => (table(settings, alter.as_deref())),
+                Some(settings) => (editor.table(settings)),
                 None => (ui::empty("No permission", "You need DESCRIBE_CONFIGS on this topic to see its settings.")),
             }
         }
         @if !topic.is_internal {
             div.columns {
-                @if offers(Operation::Alter) {
-                    (ui::card("Add partitions", &html! {
-                        form.body method="post" action={ (path) "/partitions" } {
-                            p.muted { "The topic has " (count(topic.partitions.len(), "partition")) ". With more, new records of a key may go to another one. Partitions cannot be removed." }
-                            div.toolbar {
-                                label { "New number of partitions" input type="number" name="count" min=(topic.partitions.len() + 1) required; }
-                                button { "Add partitions" }
-                            }
-                        }
-                    }))
-                }
-                @if offers(Operation::Delete) {
-                    (destructive("empty", "Empty topic", "Deletes all records permanently. Settings and committed offsets stay."))
-                    (destructive("delete", "Delete topic", "Deletes the topic permanently, with its records and committed offsets."))
-                }
+                @if visit.offers(Operation::Alter, topic.resource()) { (partitions_card(topic)) }
+                @if visit.offers(Operation::Delete, topic.resource()) { (delete::topic_cards(topic)) }
             }
         }
     }

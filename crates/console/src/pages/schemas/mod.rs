@@ -1,5 +1,7 @@
 //! `/schemas`: the subjects of the built-in registry, their versions, and the differences between those.
 
+pub(crate) mod change;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,13 +14,13 @@ use similar::{ChangeTag, TextDiff};
 use crate::error::{Error, Result};
 use crate::form::{subject_path, url};
 use crate::records::draft::number_of;
-use crate::ui::format::{clipped, number, optional};
+use crate::ui::format::{UNKNOWN, clipped, number, optional};
 use crate::ui::layout::Section;
 use crate::ui::{self, Paging, json};
 use crate::visit::Visit;
-use klamm_registry::SchemaId;
+use klamm_registry::{Level, SchemaId};
 use klamm_registry_client::{Client, Reference};
-use klamm_security::acl::{Operation, ResourceType};
+use klamm_security::acl::{CLUSTER, Operation, ResourceType};
 
 /// Characters of a schema on its page.
 const SHOWN_MAX: usize = 20_000;
@@ -31,6 +33,23 @@ const VERSIONS_SHOWN: usize = 500;
 /// An external registry has users of its own, so its subjects are not shown to the broker's.
 fn built_in(visit: &Visit) -> Option<Arc<Client>> {
     visit.registry().filter(|_| visit.console.external_registry.is_none())
+}
+
+/// The registry in which the console may change schemas.
+fn served(visit: &Visit) -> Option<Client> {
+    visit
+        .session
+        .served_registry()
+        .filter(|_| visit.console.external_registry.is_none())
+        .map(Client::in_process)
+}
+
+/// The resource whose ACLs apply to a subject, or with an empty name to the registry.
+fn permission_target(subject: &str) -> (ResourceType, &str) {
+    if subject.is_empty() {
+        return (ResourceType::Cluster, CLUSTER);
+    }
+    (ResourceType::Topic, klamm_registry_server::topic_of(subject))
 }
 
 /// The subjects of all contexts that the user may see.
@@ -49,8 +68,10 @@ pub(super) async fn subjects(visit: &Visit) -> Result<Vec<String>> {
     }
 }
 
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Debug, Default, Deserialize, Serialize)]
 struct Version {
+    #[serde(default, skip_serializing)]
+    subject: String,
     version: i32,
     id: i32,
     #[serde(rename(deserialize = "schemaType"), default = "avro")]
@@ -73,15 +94,46 @@ impl Version {
         self.schema_type != "PROTOBUF"
     }
 
+    fn text(&self) -> String {
+        if self.is_json() { json::indented(&self.schema) } else { self.schema.clone() }
+    }
+
     /// The references and the schema, line by line.
     fn lines(&self) -> String {
         let references = self
             .references
             .iter()
             .map(|one| format!("reference {}: {}, version {}\n", one.name, one.subject, one.version));
-        let text = if self.is_json() { json::indented(&self.schema) } else { self.schema.clone() };
-        format!("{}{}\n", references.collect::<String>(), text.trim_end())
+        format!("{}{}\n", references.collect::<String>(), self.text().trim_end())
     }
+}
+
+/// A subject's version numbers, in ascending order.
+async fn versions(registry: &Client, subject: &str, with_deleted: bool) -> Result<Vec<i32>> {
+    let mut versions: Vec<i32> = Vec::new();
+    loop {
+        let offset = versions.len().to_string();
+        let query = [("offset", offset.as_str()), ("deleted", if with_deleted { "true" } else { "false" })];
+        let page: Vec<i32> = registry.get(&["subjects", subject, "versions"], &query).await?;
+        if page.is_empty() {
+            return Ok(versions);
+        }
+        versions.extend(page);
+    }
+}
+
+/// The level that applies to a subject or a context. The empty name is the default context.
+async fn compatibility(registry: &Client, scope: &str) -> Result<String> {
+    let config: Config = registry.get(&["config", scope], &[("defaultToGlobal", "true")]).await?;
+    Ok(config.level)
+}
+
+/// The same, if the user may see it.
+async fn visible_compatibility(visit: &Visit, registry: &Client, subject: &str) -> Option<String> {
+    if !visit.session.may(Operation::DescribeConfigs, permission_target(subject)) {
+        return None;
+    }
+    visit.or_warn("the compatibility level", compatibility(registry, subject).await)
 }
 
 #[derive(Serialize)]
@@ -91,11 +143,14 @@ struct Subject {
     schema_type: Option<String>,
     version: Option<i32>,
     id: Option<i32>,
+    /// `None` without the permission.
+    compatibility: Option<String>,
 }
 
 #[derive(Serialize)]
 struct List {
     subjects: Vec<Subject>,
+    default_compatibility: Option<String>,
     #[serde(flatten)]
     paging: Paging,
 }
@@ -129,6 +184,17 @@ async fn find(visit: &Visit, id: &str) -> Result<Response> {
     )))
 }
 
+async fn summary(visit: &Visit, registry: &Client, subject: String) -> Subject {
+    let latest = visit.or_warn("some versions", Version::get(registry, &subject, "latest").await);
+    Subject {
+        version: latest.as_ref().map(|latest| latest.version),
+        id: latest.as_ref().map(|latest| latest.id),
+        schema_type: latest.map(|latest| latest.schema_type),
+        compatibility: visible_compatibility(visit, registry, &subject).await,
+        subject,
+    }
+}
+
 pub(crate) async fn list(visit: &Visit) -> Result<Response> {
     if let Some(id) = visit.form.get("id") {
         return find(visit, id).await;
@@ -137,18 +203,16 @@ pub(crate) async fn list(visit: &Visit) -> Result<Response> {
     let (registry, mut names) = (built_in(visit), subjects(visit).await?);
     names.retain(|name| ui::passes_filter(visit, &[name]));
     let paging = Paging::cut(visit, &mut names)?;
-    let registry = registry.as_deref();
-    let subjects = names.into_iter().map(|subject| async move {
-        let latest = match registry {
-            Some(registry) => {
-                visit.or_warn("some versions", Version::get(registry, &subject, "latest").await)
-            }
-            None => None,
-        };
-        let (version, id) = latest.as_ref().map(|latest| (latest.version, latest.id)).unzip();
-        Subject { subject, schema_type: latest.map(|latest| latest.schema_type), version, id }
-    });
-    let list = List { subjects: join_all(subjects).await, paging };
+
+    let mut subjects = Vec::new();
+    let mut default_compatibility = served(visit).map(|_| Level::default().name().to_owned());
+    if let Some(registry) = &registry {
+        subjects = join_all(names.into_iter().map(|subject| summary(visit, registry, subject))).await;
+        default_compatibility = visible_compatibility(visit, registry, "").await;
+    }
+
+    let list = List { subjects, default_compatibility, paging };
+    let is_served = served(visit).is_some();
     Ok(visit.page(Section::Schemas, "Schemas", &list, || {
         let rows = html! {
             @for one in &list.subjects {
@@ -157,21 +221,27 @@ pub(crate) async fn list(visit: &Visit) -> Result<Response> {
                     td { @if let Some(name) = &one.schema_type { span.badge { (name) } } }
                     td.number { (optional(one.version, number)) }
                     td.number { (optional(one.id, |id| id.to_string())) }
+                    td { (one.compatibility.as_deref().unwrap_or(UNKNOWN)) }
                 }
             }
         };
         html! {
-            (ui::heading(&[], "Schemas", &html! {}))
+            (ui::heading(&[], "Schemas", &html! {
+                @if is_served && !visit.console.is_read_only { a.button.primary href="/new-schema" { "Register schema" } }
+            }))
             @if registry.is_some() { (ui::filter(visit, "Filter by subject", &html! {})) }
             div.card {
                 @if visit.console.external_registry.is_some() {
                     (ui::empty("An external registry is in use", "It decodes and encodes records. Its subjects are not listed, as it has permissions of its own."))
+                } @else if paging.total == 0 && is_served {
+                    (ui::empty("No schemas", "Register one, or give the registry's address to a serializer as `schema.registry.url`."))
                 } @else if paging.total == 0 {
                     (ui::empty("No schemas", "Start klamm with `--schema-registry`, and give its address to a serializer as `schema.registry.url`."))
                 } @else {
-                    (ui::table("Subjects", &["Subject", "Type", "#Latest version", "#Schema id"], &rows)) (paging.links(visit))
+                    (ui::table("Subjects", &["Subject", "Type", "#Latest version", "#Schema id", "Compatibility"], &rows)) (paging.links(visit))
                 }
             }
+            (change::compatibility_card(visit, "", list.default_compatibility.as_deref()))
         }
     }))
 }
@@ -179,7 +249,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Response> {
 #[derive(Deserialize)]
 struct Config {
     #[serde(rename = "compatibilityLevel")]
-    level: Option<String>,
+    level: String,
 }
 
 #[derive(Serialize)]
@@ -212,19 +282,24 @@ fn diff(old: &str, new: &str) -> Vec<String> {
     lines
 }
 
+fn diff_markup(diff: &[String]) -> Markup {
+    html! {
+        pre.code.diff {
+            @for line in diff.iter().take(DIFF_LINES_MAX).map(|line| clipped(line, 300)) {
+                @if line.starts_with('+') { ins { (line) } } @else if line.starts_with('-') { del { (line) } }
+                @else if line == "@" { span.muted { "…" } } @else { span { (line) } }
+            }
+            @if diff.len() > DIFF_LINES_MAX { span.muted { "…" } }
+        }
+    }
+}
+
 pub(crate) async fn subject(visit: &Visit, subject: &str) -> Result<Response> {
     visit.form.only(&["version", "compare"])?;
     let registry =
         built_in(visit).ok_or_else(|| Error::not_found("The built-in schema registry has no schemas."))?;
-    let topic = (ResourceType::Topic, klamm_registry_server::topic_of(subject));
-    visit.require(Operation::Describe, topic)?;
-    let mut versions: Vec<i32> = Vec::new();
-    while let page @ [_, ..] = &registry
-        .get::<Vec<i32>>(&["subjects", subject, "versions"], &[("offset", &versions.len().to_string())])
-        .await?[..]
-    {
-        versions.extend(page);
-    }
+    visit.require(Operation::Describe, permission_target(subject))?;
+    let versions = versions(&registry, subject, false).await?;
     let wanted =
         visit.form.number::<i32>("version")?.map_or("latest".to_owned(), |version| version.to_string());
     let shown = Version::get(&registry, subject, &wanted).await?;
@@ -236,11 +311,7 @@ pub(crate) async fn subject(visit: &Visit, subject: &str) -> Result<Response> {
             (Version::get(&registry, subject, &version.to_string()).await?.lines(), shown.lines());
         changes = visit.scan(async move { Ok(diff(&old, &new)) }).await?;
     }
-    let mut compatibility = None;
-    if visit.session.may(Operation::DescribeConfigs, topic) {
-        let config = registry.get::<Config>(&["config", subject], &[("defaultToGlobal", "true")]).await;
-        compatibility = visit.or_warn("the compatibility level", config).and_then(|config| config.level);
-    }
+    let compatibility = visible_compatibility(visit, &registry, subject).await;
     let page =
         Page { subject: subject.to_owned(), versions, compatibility, shown, compared_with, diff: changes };
     Ok(visit.page(Section::Schemas, subject, &page, || render(visit, &page)))
@@ -261,7 +332,7 @@ fn render(visit: &Visit, page: &Page) -> Markup {
     };
     let text = clipped(&shown.schema, SHOWN_MAX);
     html! {
-        (ui::heading(&[("/schemas", "Schemas")], &clipped(subject, 300), &html! {}))
+        (ui::heading(&[("/schemas", "Schemas")], &clipped(subject, 300), &change::new_version_link(visit, subject)))
         (ui::stats(&[
             ("Type", html! { (shown.schema_type) }),
             ("Version", html! { (shown.version) }),
@@ -280,12 +351,7 @@ fn render(visit: &Visit, page: &Page) -> Markup {
             (ui::card(&format!("Changes from version {version} to {}", shown.version), &html! {
                 div.body {
                     @if diff.is_empty() { p.muted { "The text and the references are the same." } } @else {
-                        pre.code.diff {
-                            @for line in diff.iter().take(DIFF_LINES_MAX).map(|line| clipped(line, 300)) {
-                                @if line.starts_with('+') { ins { (line) } } @else if line.starts_with('-') { del { (line) } }
-                                @else if line == "@" { span.muted { "…" } } @else { span { (line) } }
-                            }
-                        }
+                        (diff_markup(diff))
                         @if diff.len() > DIFF_LINES_MAX { p.muted { "The JSON of this page has all changes." } }
                     }
                 }
@@ -303,6 +369,10 @@ fn render(visit: &Visit, page: &Page) -> Markup {
                 @if text != shown.schema { p.muted { "The JSON of this page has the whole schema." } }
             }
         }))
+        div.columns {
+            (change::compatibility_card(visit, subject, page.compatibility.as_deref()))
+            (change::deletion_card(visit, subject, shown.version))
+        }
     }
 }
 

@@ -1,0 +1,345 @@
+//! The gate for changes. An action describes its effect as a [`Change`], and acts only if [`Change::review`] lets it.
+//!
+//! Each such action takes three more parameters:
+//!
+//! - `preview=true` changes nothing, and shows the old and the new values.
+//! - `seen` comes from a preview. The action is refused if its effect is no longer the same.
+//! - `confirm` is the name of what is changed. It is required if something can be lost.
+
+use axum::http::StatusCode;
+use axum::response::Response;
+use maud::{Markup, html};
+use serde::Serialize;
+use serde_json::json;
+
+use crate::error::{Error, Result};
+use crate::form::Form;
+use crate::ui::format::{clipped, number};
+use crate::ui::layout::Section;
+use crate::ui::{self, Tone};
+use crate::visit::Visit;
+use klamm_security::acl::{Operation, ResourceType};
+
+const PARAMETERS: [&str; 3] = ["preview", "seen", "confirm"];
+const ROWS_SHOWN: usize = 200;
+const CELL_CHARACTERS_MAX: usize = 500;
+
+/// Refuses parameters other than these and those of the confirmation.
+pub(crate) fn only(form: &Form, names: &[&str]) -> Result<()> {
+    form.only(&[names, &PARAMETERS].concat())
+}
+
+/// The field that makes a form lead to the preview.
+pub(crate) fn preview_field() -> Markup {
+    ui::hidden("preview", "true")
+}
+
+/// What a change is about.
+pub(crate) struct Target {
+    /// For example `topic`.
+    pub(crate) kind: &'static str,
+    /// The text that confirms a loss.
+    pub(crate) name: String,
+    /// The page to go back to.
+    pub(crate) path: String,
+}
+
+#[derive(Serialize)]
+struct Difference {
+    what: String,
+    old: String,
+    new: String,
+}
+
+/// The effect of an action.
+pub(crate) struct Change {
+    /// Heading of the preview, and label of its button.
+    title: &'static str,
+    target: Target,
+    differences: Vec<Difference>,
+    losses: Vec<String>,
+    possible_losses: Vec<String>,
+    notes: Vec<String>,
+    details: Markup,
+    /// Parameters that the preview has resolved, so that the confirmation does what it has shown.
+    pinned: Vec<(&'static str, String)>,
+    /// Checksum of what must not change between preview and confirmation.
+    basis: u32,
+    denial: Option<Error>,
+}
+
+/// What the gate does with a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Verdict {
+    Apply,
+    Preview,
+    Outdated,
+    Unconfirmed,
+}
+
+impl Change {
+    pub(crate) fn new(title: &'static str, target: Target) -> Self {
+        Self {
+            title,
+            target,
+            differences: Vec::new(),
+            losses: Vec::new(),
+            possible_losses: Vec::new(),
+            notes: Vec::new(),
+            details: Markup::default(),
+            pinned: Vec::new(),
+            basis: 0,
+            denial: None,
+        }
+    }
+
+    /// Withholds the preview from a user without this permission. The broker still decides about the change itself.
+    pub(crate) fn needs(&mut self, visit: &Visit, operation: Operation, resource: (ResourceType, &str)) {
+        if let Err(denial) = visit.require(operation, resource) {
+            self.denial.get_or_insert(denial);
+        }
+    }
+
+    /// Makes a preview outdated once this fact is different.
+    pub(crate) fn depends_on(&mut self, fact: &str) {
+        self.basis = crc32c::crc32c_append(self.basis, &fact.len().to_be_bytes());
+        self.basis = crc32c::crc32c_append(self.basis, fact.as_bytes());
+    }
+
+    pub(crate) fn add(&mut self, what: &str, old: &str, new: &str) {
+        for fact in [what, old, new] {
+            self.depends_on(fact);
+        }
+        self.add_moving(what, old, new);
+    }
+
+    /// Adds values that move all the time, such as a number of records. They do not make a preview outdated.
+    pub(crate) fn add_moving(&mut self, what: &str, old: &str, new: &str) {
+        self.differences.push(Difference { what: what.to_owned(), old: old.to_owned(), new: new.to_owned() });
+    }
+
+    /// Says what is lost, which makes the name necessary.
+    pub(crate) fn add_loss(&mut self, sentence: String) {
+        if !self.losses.contains(&sentence) {
+            self.depends_on(&sentence);
+            self.losses.push(sentence);
+        }
+    }
+
+    /// Says why a loss cannot be ruled out. After a preview it counts as one. A script without a preview gets a warning,
+    /// as its change may well be harmless.
+    pub(crate) fn add_possible_loss(&mut self, sentence: String) {
+        self.depends_on(&sentence);
+        self.possible_losses.push(sentence);
+    }
+
+    pub(crate) fn add_note(&mut self, sentence: String) {
+        self.notes.push(sentence);
+    }
+
+    pub(crate) fn set_details(&mut self, details: Markup) {
+        self.details = details;
+    }
+
+    pub(crate) fn pin(&mut self, parameter: &'static str, value: String) {
+        self.pinned.push((parameter, value));
+    }
+
+    /// The value of `seen` for this effect.
+    pub(crate) fn fingerprint(&self) -> String {
+        format!("{:08x}", self.basis)
+    }
+
+    fn can_lose(&self) -> bool {
+        !self.losses.is_empty() || !self.possible_losses.is_empty()
+    }
+
+    fn verdict(&self, form: &Form) -> Result<Verdict> {
+        if form.choice("preview", &["false", "true"])? == "true" {
+            return Ok(Verdict::Preview);
+        }
+
+        let needs_name = match form.get("seen") {
+            Some(seen) if seen != self.fingerprint() => return Ok(Verdict::Outdated),
+            Some(_) => self.can_lose(),
+            None => !self.losses.is_empty(),
+        };
+        if needs_name && form.text("confirm") != self.target.name {
+            return Ok(Verdict::Unconfirmed);
+        }
+        Ok(Verdict::Apply)
+    }
+
+    /// Returns `None` if the action may go ahead, and otherwise its response.
+    pub(crate) fn review(self, visit: &Visit) -> Result<Option<Response>> {
+        let Target { kind, name, .. } = &self.target;
+        let refusal = match self.verdict(&visit.form)? {
+            Verdict::Apply => {
+                for sentence in self.possible_losses {
+                    visit.warn(sentence);
+                }
+                return Ok(None);
+            }
+            Verdict::Preview => None,
+            Verdict::Outdated => Some(Error::new(
+                StatusCode::CONFLICT,
+                "The values have changed since the preview. Nothing was changed: review the new preview.",
+            )),
+            Verdict::Unconfirmed => Some(Error::invalid(format!(
+                "confirm: type the name of the {kind}, {name}. Nothing was deleted or changed."
+            ))),
+        };
+
+        if let Some(denial) = self.denial {
+            return Err(denial);
+        }
+
+        let section = Section::of_path(&visit.path);
+        match refusal {
+            None => Ok(Some(visit.page(section, self.title, &self.data(), || self.render(visit, None)))),
+            Some(refusal) if visit.wants_json => {
+                let mut sentences = vec![refusal.message];
+                sentences.extend(self.losses);
+                Err(Error::new(refusal.status, sentences.join(" ")))
+            }
+            Some(refusal) => {
+                // A form that skips the preview arrives here before its user was asked for anything.
+                let was_asked = visit.form.get("seen").is_some() || visit.form.get("confirm").is_some();
+                let content = self.render(visit, was_asked.then_some(refusal.message.as_str()));
+                Ok(Some(visit.html(refusal.status, section, self.title, &content)))
+            }
+        }
+    }
+
+    fn all_losses(&self) -> impl Iterator<Item = &String> {
+        self.losses.iter().chain(&self.possible_losses)
+    }
+
+    fn data(&self) -> serde_json::Value {
+        let mut data = json!({
+            "changes": self.differences,
+            "losses": self.all_losses().collect::<Vec<_>>(),
+            "notes": self.notes,
+            "seen": self.fingerprint(),
+            "confirm": self.can_lose().then_some(&self.target.name),
+        });
+        for (parameter, value) in &self.pinned {
+            data[*parameter] = json!(value);
+        }
+        data
+    }
+
+    /// The request again, as hidden fields.
+    fn fields(&self, form: &Form) -> Markup {
+        html! {
+            @for (name, value) in form.iter() {
+                @if !PARAMETERS.contains(&name) && self.pinned.iter().all(|(pinned, _)| *pinned != name) {
+                    (ui::hidden(name, value))
+                }
+            }
+            @for (name, value) in &self.pinned { (ui::hidden(name, value)) }
+            (ui::hidden("seen", &self.fingerprint()))
+        }
+    }
+
+    fn render(&self, visit: &Visit, failure: Option<&str>) -> Markup {
+        let Target { kind, name, path } = &self.target;
+        let rows = html! {
+            @for Difference { what, old, new } in self.differences.iter().take(ROWS_SHOWN) {
+                tr {
+                    td.name { (clipped(what, CELL_CHARACTERS_MAX)) }
+                    td.name { (clipped(old, CELL_CHARACTERS_MAX)) }
+                    td.name { b { (clipped(new, CELL_CHARACTERS_MAX)) } }
+                }
+            }
+        };
+        let losses = html! { @for sentence in self.all_losses() { p { (sentence) } } };
+
+        html! {
+            (ui::heading(&[(path, "Back")], self.title, &html! {}))
+            div.stack.narrow {
+                (ui::failure(failure))
+                section.card {
+                    h2.name { "Preview" @if !name.is_empty() { " for " (kind) " " (clipped(name, 300)) } }
+                    (ui::table("Preview", &["What", "Now", "After the change"], &rows))
+                    @if self.differences.len() > ROWS_SHOWN {
+                        div.pager { span { "And " (number(self.differences.len() - ROWS_SHOWN)) " more." } }
+                    }
+                    form.body.confirmation method="post" action=(visit.path) {
+                        (self.details)
+                        @for note in &self.notes { p.muted { (note) } }
+                        (self.fields(&visit.form))
+                        @if self.can_lose() {
+                            (ui::callout(Tone::Bad, "What can be lost", &losses))
+                            label {
+                                span { "To confirm, type the name of the " (kind) ": " code { (name) } }
+                                input name="confirm" required[!name.is_empty()] autocomplete="off" autocapitalize="off";
+                            }
+                        }
+                        div.actions {
+                            button.danger[self.can_lose()].primary[!self.can_lose()] { (self.title) }
+                            a.button href=(path) { "Cancel" }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "a test")]
+mod tests {
+    use super::*;
+
+    fn change(old: &str, records: &str) -> Change {
+        let target = Target { kind: "topic", name: "orders".to_owned(), path: "/".to_owned() };
+        let mut change = Change::new("Change", target);
+        change.add("retention.ms", old, "5");
+        change.add_moving("Records", records, "0");
+        change
+    }
+
+    fn verdict(change: &Change, query: &str) -> Verdict {
+        let query = query.replace("SEEN", &format!("seen={}", change.fingerprint()));
+        change.verdict(&Form::parse(query.as_bytes()).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn the_name_is_required_according_to_the_effect() {
+        use Verdict::{Apply, Outdated, Preview, Unconfirmed};
+
+        let harmless = change("1", "7");
+        let mut doubtful = change("1", "7");
+        doubtful.add_possible_loss("Node 3 is down.".to_owned());
+        let mut deleting = change("9", "7");
+        deleting.add_loss("Records are deleted.".to_owned());
+
+        for (query, expected) in [
+            ("", [Apply, Apply, Unconfirmed]),
+            ("confirm=order", [Apply, Apply, Unconfirmed]),
+            ("confirm=orders", [Apply, Apply, Apply]),
+            ("SEEN", [Apply, Unconfirmed, Unconfirmed]),
+            ("SEEN&confirm=orders", [Apply, Apply, Apply]),
+            ("seen=0&confirm=orders", [Outdated, Outdated, Outdated]),
+            ("preview=true&SEEN&confirm=orders", [Preview, Preview, Preview]),
+        ] {
+            assert_eq!(
+                [&harmless, &doubtful, &deleting].map(|change| verdict(change, query)),
+                expected,
+                "{query}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_preview_is_outdated_by_another_old_value_or_a_new_loss() {
+        let seen = change("1", "7").fingerprint();
+        assert_eq!(change("1", "8").fingerprint(), seen);
+        assert_ne!(change("2", "7").fingerprint(), seen);
+
+        let mut deleting = change("1", "7");
+        deleting.add_loss("Records are deleted.".to_owned());
+        assert_ne!(deleting.fingerprint(), seen);
+    }
+}
