@@ -340,6 +340,7 @@ mod tests {
                 "command",
                 "components",
                 "container",
+                "directory",
                 "exporter",
                 "meta_properties",
                 "node",
