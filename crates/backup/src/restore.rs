@@ -173,7 +173,7 @@ fn choose<'a>(order: &Order<'_>, repository: &'a Repository, id: Option<&str>) -
 }
 
 /// Refuses to choose a backup if the location has those of two copies of a cluster.
-pub(crate) fn refuse_fork(repository: &Repository, manifest: &Manifest) -> Result<()> {
+fn refuse_fork(repository: &Repository, manifest: &Manifest) -> Result<()> {
     let (ids, shown) = (repository.ids()?, &repository.shown);
     let Some((newest, chosen)) = ids.last().zip(manifest.id()) else { return Ok(()) };
     let writer = repository.manifest(newest)?.writer;

@@ -283,7 +283,7 @@ impl Cluster {
         self.ask_in(request, R::VERSIONS).await
     }
 
-    async fn ask_in<R: Request + Clone + Send + 'static>(
+    pub(crate) async fn ask_in<R: Request + Clone + Send + 'static>(
         &self,
         request: R,
         versions: RangeInclusive<i16>,

@@ -1,6 +1,7 @@
 //! `klamm restore --topic` with one real broker.
 
 use std::fs;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -22,17 +23,23 @@ struct Site {
 
 impl Site {
     fn new() -> Self {
+        Self::with_options(&[])
+    }
+
+    fn with_options(options: &[&str]) -> Self {
         let scratch = tempfile::tempdir().expect("a directory");
         let bucket = scratch.path().join("bucket");
         fs::create_dir(&bucket).expect("a directory");
-        let broker = Klamm::spawn(&[
-            &format!("--remote={}", bucket.display()),
+        let remote = format!("--remote={}", bucket.display());
+        let common = [
+            remote.as_str(),
             "--override=offsets.topic.num.partitions=1",
             "--override=rlmm.config.remote.log.metadata.topic.num.partitions=1",
             "--override=remote.log.manager.task.interval.ms=200",
             "--override=log.initial.task.delay.ms=0",
             "--override=log.retention.check.interval.ms=200",
-        ]);
+        ];
+        let broker = Klamm::spawn(&[&common[..], options].concat());
         let routes = Routes::new(vec![broker.bootstrap().to_owned()]).with_answer_timeout(PATIENCE);
         Self { broker, routes, scratch }
     }
@@ -145,11 +152,12 @@ fn a_killed_restore_continues_behind_the_newer_records() {
     site.commit("billing", "orders", 10);
     let newer = site.records("orders");
     site.run("backup backups");
-    assert_eq!(
-        site.attempt("restore backups --topic orders").contains("--as NAME").contains("--append").code,
-        1
-    );
-    site.run("restore backups --topic orders --as earlier");
+    let refusal = site.attempt("restore backups --topic orders");
+    assert_eq!(refusal.contains("--append").code, 1);
+    let advice =
+        refusal.stderr.lines().find_map(|line| line.split_once("--as NAME")).expect("advice").0.trim();
+    assert_eq!(site.attempt("restore backups --topic orders --as earlier").contains(advice).code, 1);
+    site.run(&format!("restore backups --topic orders {advice} --as earlier"));
     assert_eq!(site.records("earlier"), saved);
 
     // The quota delays the responses, so that the restore is still running when it is killed.
@@ -170,7 +178,83 @@ fn a_killed_restore_continues_behind_the_newer_records() {
     report.contains("group audit has not read all newer records").contains("is on the retention hold");
     assert_eq!(site.records("orders"), [newer, saved].concat());
     assert_eq!(site.committed("billing", "orders").0, 14);
-    assert_eq!(site.committed("audit", "orders").0, -1);
+    assert_eq!(site.committed("audit", "orders").0, 0);
     site.attempt("doctor").contains("restored records stay: earlier, orders");
     site.write("orders", 0, 3);
+}
+
+#[test]
+fn tiered_damage_stops_a_restore_before_it_begins_and_later_segments_are_named() {
+    let site = Site::new();
+    let settings = [("remote.storage.enable", "true"), ("segment.ms", "500"), ("local.retention.ms", "1")];
+    site.routes.create_topic("orders", 1, 1, &settings);
+    let write_and_offload = |count: i32| {
+        site.write("orders", 0, count);
+        until("tiered records", PATIENCE, || {
+            let offsets = site.run("get-offsets --topic orders --time earliest-local").stdout;
+            offsets.contains(&format!("orders:0:{}", 10 * (count + 1))).then_some(())
+        });
+    };
+    write_and_offload(0);
+    write_and_offload(1);
+    site.run("backup backups");
+    write_and_offload(2);
+    site.run("topics --delete --topic orders");
+
+    let entries =
+        |path: PathBuf| fs::read_dir(path).expect("a directory").map(|entry| entry.expect("an entry").path());
+    let topic =
+        entries(site.scratch.path().join("bucket")).find(|path| path.to_string_lossy().contains("/orders-"));
+    let mut objects: Vec<_> = entries(topic.expect("the topic's directory").join("0")).collect();
+    objects.retain(|path| path.to_string_lossy().contains("/00000000000000000010-"));
+    let segment = objects
+        .iter()
+        .find(|path| path.extension().is_some_and(|suffix| suffix == "log"))
+        .expect("a segment");
+    let mut bytes = fs::read(segment).expect("a file");
+    bytes[100] ^= 1;
+    fs::write(segment, bytes).expect("a file");
+
+    assert_eq!(site.attempt("restore backups --topic orders").contains("move them out").code, 1);
+    site.run("topics --list").lacks("orders");
+
+    for object in objects {
+        fs::remove_file(object).expect("a file");
+    }
+    let report = site.run("restore backups --topic orders --allow-incomplete");
+    report
+        .contains("10 record(s)")
+        .contains("orders-0 at the offsets 20 to 29")
+        .contains("at the earliest at");
+}
+
+#[test]
+fn missing_permissions_stop_a_restore_before_it_begins() {
+    let site = Site::with_options(&["--user=admin:secret", "--user=op:secret", "--allow=admin: all"]);
+    for user in ["admin", "op"] {
+        let login = format!(
+            "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=\
+             org.apache.kafka.common.security.plain.PlainLoginModule required username=\"{user}\" password=\"secret\";\n"
+        );
+        fs::write(site.scratch.path().join(user), login).expect("a file");
+    }
+    let admin = |line: &str| site.run(&format!("{line} --command-config admin"));
+    let allow = |what: &str| admin(&format!("acls --add --allow-principal User:op {what}"));
+    let restore = || site.attempt("restore backups --topic orders --command-config op");
+
+    admin("topics --create --topic orders");
+    admin("consumer-groups --reset-offsets --to-earliest --execute --group billing --topic orders");
+    admin("configs --alter --broker-defaults --add-config klamm.retention.hold.topics=orders");
+    admin("backup backups");
+    admin("topics --delete --topic orders");
+
+    allow("--operation Create --operation Read --operation AlterConfigs --topic orders");
+    restore().contains("Write on topic orders, Read on group billing");
+    allow("--operation Write --topic orders");
+    allow("--operation Read --group billing");
+    restore().contains("AlterConfigs on the cluster");
+    admin("topics --list").lacks("orders");
+
+    allow("--operation AlterConfigs --cluster");
+    restore().success().contains("Restored orders");
 }

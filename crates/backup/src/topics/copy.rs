@@ -84,6 +84,16 @@ pub(super) struct Survey {
     pub records_before: BTreeMap<Offset, i64>,
 }
 
+/// How far an earlier restore of a partition has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Progress {
+    /// The target has the first batches, or none.
+    Partial,
+    Complete,
+    /// The target has other batches, or may have lost some.
+    Unknown,
+}
+
 /// The batches that the target must have, in order.
 pub(super) struct RestoredBatches<'a> {
     saved: CommittedBatches<'a>,
@@ -129,6 +139,20 @@ impl<'a> RestoredBatches<'a> {
         self.survey.schema_ids.add_batch(&batch)?;
         self.survey.tally.add(&batch);
         Ok(Some(batch))
+    }
+
+    /// Compares these batches with those that an earlier restore has left in the target.
+    pub fn progress(mut self, found: &ReadBack) -> Result<Progress> {
+        while self.survey.tally.records < found.restored.records && self.next_batch()?.is_some() {}
+        if self.survey.tally != found.restored {
+            return Ok(Progress::Unknown);
+        }
+        if self.next_batch()?.is_none() {
+            return Ok(Progress::Complete);
+        }
+
+        let may_be_deleted = found.restored.records == 0 && found.start > 0;
+        Ok(if may_be_deleted { Progress::Unknown } else { Progress::Partial })
     }
 
     /// Reads the remaining batches.
@@ -254,6 +278,8 @@ impl<'a, T: TargetLog> PartitionCopy<'a, T> {
 /// What a target partition has.
 #[derive(Debug, Default)]
 pub(super) struct ReadBack {
+    /// The first offset that was read.
+    pub start: Offset,
     pub restored: Tally,
     /// The batches of other producers.
     pub newer: Tally,
@@ -271,7 +297,7 @@ pub(super) fn read_back(
     mut wanted: BTreeSet<i64>,
     stage: &Stage<'_>,
 ) -> Result<ReadBack> {
-    let mut found = ReadBack::default();
+    let mut found = ReadBack { start: offsets.start, ..ReadBack::default() };
     while !offsets.is_empty() {
         let page = target.read(offsets.clone())?;
         let mut bytes = 0;

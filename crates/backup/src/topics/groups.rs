@@ -24,12 +24,27 @@ const IN_USE: [ErrorCode; 5] = [
 ];
 
 /// A position in the restored topic.
+#[derive(Clone)]
 struct Translated {
     partition: TopicPartition,
     offset: Offset,
     metadata: String,
     /// Offset after the partition's newer records, which come before the restored ones.
     newer_end: Offset,
+    log_start: Offset,
+}
+
+impl Translated {
+    /// True if a group at this offset, or without one, has yet to read newer records.
+    fn is_behind(&self, current: Option<Offset>) -> bool {
+        current.unwrap_or(0).max(0) < self.newer_end
+    }
+
+    /// Returns the position for a group that is behind. Without a valid offset, it might begin at the end of the log.
+    fn at_start(&self, current: Option<Offset>) -> Option<Self> {
+        let is_valid = current.is_some_and(|offset| offset >= self.log_start);
+        (!is_valid).then(|| Self { offset: self.log_start, metadata: String::new(), ..self.clone() })
+    }
 }
 
 /// The positions of all groups in one restored topic.
@@ -50,13 +65,14 @@ impl Positions {
                 offset: found.offsets[&records_before[&position.offset]],
                 metadata: position.metadata.clone(),
                 newer_end: found.newer_end,
+                log_start: found.start,
             });
         }
     }
 
     pub fn commit(self, live: &LiveCluster<'_>, topic: &str, report: &mut Report) -> Result<()> {
         let mut resumed = Vec::new();
-        for (group, mut positions) in self.0 {
+        for (group, positions) in self.0 {
             let name = &group.name;
             let about = |failure| BackupError::Failed(format!("group {name}: {failure}"));
 
@@ -64,30 +80,41 @@ impl Positions {
             if positions.iter().any(|position| position.newer_end > 0) {
                 current = live.retry(async || current_offsets(live, &group).await).map_err(about)?;
             }
-            let is_behind = |position: &mut Translated| {
-                current.get(&position.partition).map_or(0, |offset| 0.max(*offset)) < position.newer_end
-            };
-            let behind: Vec<_> = positions.extract_if(.., is_behind).collect();
-            if !behind.is_empty() {
-                report.warnings.push(format!(
-                    "group {name} has not read all newer records of {topic}, so it was not moved there, and will read the \
-                     restored records from their start. It had reached {}.",
-                    show(&behind)
-                ));
+
+            let mut behind = Vec::new();
+            let mut commits = Vec::new();
+            for position in &positions {
+                let offset = current.get(&position.partition).copied();
+                if position.is_behind(offset) {
+                    commits.extend(position.at_start(offset));
+                    behind.push(position.clone());
+                } else {
+                    commits.push(position.clone());
+                }
             }
-            if positions.is_empty() {
+
+            if !commits.is_empty()
+                && let Err(failure) = live.retry(async || commit(live, &group, &commits).await)
+            {
+                if !failure.code().is_some_and(|code| IN_USE.contains(&code)) {
+                    return Err(about(failure));
+                }
+                report.warnings.push(format!(
+                    "group {name} is in use, so its position was not restored. It had reached {}.",
+                    show(&positions)
+                ));
                 continue;
             }
 
-            match live.retry(async || commit(live, &group, &positions).await) {
-                Ok(()) => resumed.push(name.to_string()),
-                Err(failure) if failure.code().is_some_and(|code| IN_USE.contains(&code)) => {
-                    report.warnings.push(format!(
-                        "group {name} is in use, so its position was not restored. It had reached {}.",
-                        show(&positions)
-                    ));
-                }
-                Err(failure) => return Err(about(failure)),
+            if behind.len() < positions.len() {
+                resumed.push(name.to_string());
+            }
+            if !behind.is_empty() {
+                report.warnings.push(format!(
+                    "group {name} has not read all newer records of {topic}, so it will read those, and the restored \
+                     records from their start. It had reached {}.",
+                    show(&behind)
+                ));
             }
         }
 
@@ -156,4 +183,26 @@ async fn commit(
         return share::alter_offsets(live.cluster, &group.name, &starts).await;
     }
     groups::commit_with_metadata(live.cluster, &group.name, &Committer::without_member(), &offsets).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_without_a_valid_offset_begins_at_the_log_start() {
+        let position = Translated {
+            partition: TopicPartition { topic: "orders".into(), partition: 0 },
+            offset: 40,
+            metadata: String::new(),
+            newer_end: 5,
+            log_start: 2,
+        };
+        for (current, expected) in [(None, Some(2)), (Some(-1), Some(2)), (Some(1), Some(2)), (Some(4), None)]
+        {
+            assert!(position.is_behind(current));
+            assert_eq!(position.at_start(current).map(|start| start.offset), expected);
+        }
+        assert!(!position.is_behind(Some(5)));
+    }
 }

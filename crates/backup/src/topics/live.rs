@@ -9,13 +9,15 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use uuid::Uuid;
 
+use super::choice::{ClusterFacts, TopicIds};
 use super::cluster_log::ClusterLog;
-use crate::error::{BackupError, Result};
+use crate::error::{BackupError, Result, failed};
 use crate::pace::Pace;
 use crate::parallel;
 use klamm_base::error::ErrorCode;
-use klamm_base::types::TopicPartition;
+use klamm_base::types::{TopicPartition, kafka_id};
 use klamm_client::admin::configs::{self, Kind};
+use klamm_client::admin::permissions::{self, Operation};
 use klamm_client::admin::topics::{self, NewTopic};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check, only, refuse, unless};
@@ -102,10 +104,27 @@ impl<'a> LiveCluster<'a> {
         })
     }
 
-    /// Returns `None` also if the user may not see the topic.
-    pub fn topic_id(&self, name: &str) -> Result<Option<Uuid>> {
-        let topics = self.retry(async || self.cluster.topics(Some(vec![name.to_owned()])).await)?;
-        Ok(topics.first().filter(|topic| topic.error_code == 0).map(|topic| topic.topic_id))
+    pub fn facts(&self) -> Result<ClusterFacts> {
+        let metadata = self.retry(async || self.cluster.metadata(None, false).await)?;
+        let mut topics = TopicIds::new();
+        for topic in metadata.topics {
+            if let Some(name) = topic.name {
+                topics.insert(name.as_str().to_owned(), kafka_id(topic.topic_id));
+            }
+        }
+        Ok(ClusterFacts { id: metadata.cluster_id.unwrap_or_default().to_string(), topics })
+    }
+
+    /// Returns the time for which deleted segments are kept, if the user may read it.
+    pub fn preserve_ms(&self) -> Option<i64> {
+        self.runtime.block_on(async {
+            if !self.cluster.allows(Operation::DescribeConfigs).await {
+                return None;
+            }
+            let broker = self.cluster.node_ids().first()?.to_string();
+            let values = configs::values(self.cluster, Kind::Broker, &broker).await.ok()?;
+            values.get("klamm.log.preserve.ms")?.parse().ok()
+        })
     }
 
     pub fn describe(&self, name: &str) -> Result<Option<LiveTopic>> {
@@ -139,6 +158,15 @@ impl<'a> LiveCluster<'a> {
         self.runtime
             .block_on(topics::add_partitions(self.cluster, count, [(name, None)]))
             .map_err(about(name))
+    }
+
+    pub fn check_may_hold(&self, name: &str) -> Result<()> {
+        if self.retry(async || permissions::may_configure_cluster(self.cluster).await)? {
+            return Ok(());
+        }
+        failed(format!(
+            "topic {name} needs the retention hold, but the user lacks AlterConfigs on the cluster. Nothing was changed"
+        ))
     }
 
     /// Adds a topic to the retention hold.

@@ -2,20 +2,22 @@
 //!
 //! Invariants:
 //!
-//! 1. Nothing changes until every topic has a `plan`, and no record or topic is ever deleted.
+//! 1. Nothing changes until every topic has a `plan` and all its saved records were read, and no record or topic is ever deleted.
 //! 2. A topic has the setting `klamm.restore.source` from before its first restored record until it is compared, its groups
 //!    have their positions, and it is on hold if it needs that. Meanwhile its brokers admit no other producer, and neither
 //!    expire nor compact it ([`klamm_log::restoring`]).
 //! 3. That setting and the topic's records are all the state of a restore, so any run can continue it (`copy`).
 //!
-//! `choice` opens the backup, `saved` describes a topic in it, and `batches` reads its records. `live` and `cluster_log`
-//! talk to the cluster.
+//! `choice` decides on the backup, `catalog` opens it, `saved` describes a topic in it, and `batches` reads its records.
+//! `live` and `cluster_log` talk to the cluster.
 
 mod batches;
+mod catalog;
 mod choice;
 mod cluster_log;
 mod copy;
 mod groups;
+mod later;
 mod live;
 mod options;
 mod plan;
@@ -40,6 +42,8 @@ use crate::restore::OpenedBackup;
 use crate::retention::Oldest;
 use crate::tiered::with_remedy;
 use batches::CommittedBatches;
+use catalog::Catalog;
+use choice::ClusterFacts;
 use copy::{PartitionCopy, ReadBack, RestoredBatches, Survey, Tally, TargetLog as _, read_back};
 use groups::Positions;
 use klamm_base::clock::Clock;
@@ -94,19 +98,23 @@ impl fmt::Display for Report {
 pub(crate) fn run(order: &Order<'_>, cluster: &Arc<Cluster>, pace: Pace<'_>) -> Result<Report> {
     let live = LiveCluster::new(cluster, &order.repository.runtime, pace);
     let mut report = Report::default();
-    let backup = open_backup(order, &live, &mut report)?;
-    let id = backup.manifest.id().map(|id| format!(" {id}")).unwrap_or_default();
-    report.lines.push(format!("Backup{id} of {}. All checksums match.", backup.manifest.created));
+    let facts = live.facts()?;
+    let (id, backup) = open_backup(order, &live, &facts, &mut report)?;
+    let order = &Order { id: id.as_deref(), ..*order };
+    report.lines.push(heading(&backup, &facts));
 
     let repairs = Repairs::plan(&backup.image, &backup.logs, Reset::All)?;
     let mut plans = Vec::new();
     for names in order.names {
         let saved = SavedTopic::read(order, &backup, &repairs, &names.saved)?;
+        if facts.topics.get(&names.saved) != Some(&kafka_id(saved.id)) {
+            report.warnings.extend(later::check(order, &live, &backup, &names.saved, &saved));
+        }
         plans.push(TopicPlan::new(order, &live, &backup.manifest, names, saved, &mut report)?);
     }
 
-    let mut restore = Restore { live: &live, backup: &backup, report, unfinished: Vec::new() };
-    let error = match restore.run(plans, order.is_dry_run) {
+    let mut restore = Restore { order, live: &live, backup: &backup, report, unfinished: Vec::new() };
+    let error = match restore.run(plans) {
         Ok(()) => return Ok(restore.report),
         Err(BackupError::Remote(error)) if error.is_damage => {
             // The error is reported also if the repository is read-only.
@@ -126,13 +134,32 @@ pub(crate) fn run(order: &Order<'_>, cluster: &Arc<Cluster>, pace: Pace<'_>) -> 
     ))
 }
 
-/// Opening takes long, so this first refuses a topic that is in the way, unless the command may be a repetition.
-fn open_backup(order: &Order<'_>, live: &LiveCluster<'_>, report: &mut Report) -> Result<OpenedBackup> {
+fn heading(backup: &OpenedBackup, cluster: &ClusterFacts) -> String {
+    let manifest = &backup.manifest;
+    let id = manifest.id().map(|id| format!(" {id}")).unwrap_or_default();
+    let other = if manifest.cluster_id == cluster.id {
+        String::new()
+    } else {
+        format!(" (this is cluster {})", cluster.id)
+    };
+    format!(
+        "Backup{id} of {}, from cluster {}{other}. All checksums match.",
+        manifest.created, manifest.cluster_id
+    )
+}
+
+/// Also returns the backup's id. Opening takes long, so this first refuses a topic that is in the way, unless the command
+/// may be a repetition.
+fn open_backup(
+    order: &Order<'_>,
+    live: &LiveCluster<'_>,
+    facts: &ClusterFacts,
+    report: &mut Report,
+) -> Result<(Option<String>, OpenedBackup)> {
     let mut id = order.id.map(str::to_owned);
-    let mut wanted = choice::Wanted::new();
     let mut obstacle = None;
     let mut may_use_existing = false;
-    for TopicNames { saved, target } in order.names {
+    for TopicNames { target, .. } in order.names {
         if let Some(topic) = live.describe(target)? {
             if plan::may_use(order, live, target, &topic)? {
                 may_use_existing = true;
@@ -141,19 +168,22 @@ fn open_backup(order: &Order<'_>, live: &LiveCluster<'_>, report: &mut Report) -
             }
             id = id.or(plan::backup_id_of(&topic).map(str::to_owned));
         }
-        wanted.insert(saved, live.topic_id(saved)?.map(kafka_id));
-    }
-    if let Some(name) = obstacle.filter(|_| !may_use_existing) {
-        return Err(plan::exists(name));
     }
 
-    match id {
-        Some(id) => choice::open_with_topics(order, Some(&id), live.pace),
-        None => choice::open_last_with(order, &wanted, &mut report.warnings, live.pace),
+    let mut catalog = Catalog::new(order, live.pace);
+    if id.is_none() {
+        id = catalog.choose(facts, &mut report.warnings)?;
     }
+    if let Some(name) = obstacle.filter(|_| !may_use_existing) {
+        return Err(plan::exists(&Order { id: id.as_deref(), ..*order }, name));
+    }
+
+    let backup = catalog.open(id.as_deref())?;
+    Ok((id, backup))
 }
 
 struct Restore<'a> {
+    order: &'a Order<'a>,
     live: &'a LiveCluster<'a>,
     backup: &'a OpenedBackup,
     report: Report,
@@ -162,19 +192,29 @@ struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    fn run(&mut self, mut plans: Vec<TopicPlan<'_>>, is_dry_run: bool) -> Result<()> {
+    fn run(&mut self, mut plans: Vec<TopicPlan<'_>>) -> Result<()> {
         for plan in &plans {
             if let Action::Compare(contents) = &plan.action {
                 self.compare_finished(plan, contents)?;
             }
         }
         plans.retain(|plan| !matches!(plan.action, Action::Compare(_)));
-        if !is_dry_run {
+
+        // Damage must show before anything is copied: a copy cannot continue without records that it has begun with.
+        let mut surveys = Vec::new();
+        for plan in &plans {
+            let survey = self.survey(&plan.saved)?;
+            if will_need_hold(plan, &survey) {
+                self.live.check_may_hold(plan.name)?;
+            }
+            surveys.push(survey);
+        }
+        if !self.order.is_dry_run {
             return self.carry_out(&plans);
         }
 
-        for plan in &plans {
-            self.preview(plan)?;
+        for (plan, survey) in plans.iter().zip(surveys) {
+            self.preview(plan, survey)?;
         }
         self.report.lines.push("Dry run: nothing was changed.".to_owned());
         Ok(())
@@ -210,9 +250,9 @@ impl Restore<'_> {
         match &plan.action {
             Action::Create(topic) => match self.live.create(topic.clone(), false) {
                 Ok(created) => Ok(created.id),
-                Err(failure) => Err(plan::creation_failed(plan.name, failure)),
+                Err(failure) => Err(plan::creation_failed(self.order, plan.name, failure)),
             },
-            Action::Extend { topic, new_settings } => {
+            Action::Extend { topic, new_settings, .. } => {
                 if !new_settings.is_empty() {
                     self.live.add_settings(plan.name, new_settings)?;
                 }
@@ -274,9 +314,8 @@ impl Restore<'_> {
         self.check_schemas(name, surveys)
     }
 
-    fn preview(&mut self, plan: &TopicPlan<'_>) -> Result<()> {
-        let TopicPlan { name, saved, config, action } = plan;
-        let surveys = self.survey(saved)?;
+    fn preview(&mut self, plan: &TopicPlan<'_>, surveys: Vec<Survey>) -> Result<()> {
+        let TopicPlan { name, saved, action, .. } = plan;
         let lines = &mut self.report.lines;
 
         lines.push(match action {
@@ -298,8 +337,7 @@ impl Restore<'_> {
         if !groups.is_empty() {
             lines.push(format!("Groups with a saved position: {}.", ShortList(&groups)));
         }
-        let now_ms = Clock::system().now_ms();
-        if saved.was_held || surveys.iter().any(|survey| expires(config, &[survey.tally], now_ms)) {
+        if will_need_hold(plan, &surveys) {
             lines.push(format!("Would put {name} on the retention hold."));
         }
         self.check_schemas(name, surveys)
@@ -310,13 +348,15 @@ impl Restore<'_> {
         let name = plan.name;
         let surveys = self.survey(&plan.saved)?;
 
+        let advice =
+            if self.order.options.append { "" } else { "continue an unfinished restore with --append, or " };
         let mut is_equal = true;
         for (index, survey) in surveys.iter().enumerate() {
             let restored = contents.get(index).map(|found| found.restored).unwrap_or_default();
             if restored.last_sequence != survey.tally.last_sequence {
                 return failed(format!(
                     "topic {name} has records of an earlier restore, but its partition {index} does not end as in this \
-                     backup. The topic was not changed: restore it under another name with --as NAME"
+                     backup. The topic was not changed: {advice}restore it under another name with --as NAME"
                 ));
             }
             is_equal &= restored == survey.tally;
@@ -365,6 +405,18 @@ fn summary(surveys: &[Survey]) -> String {
     let records: i64 = surveys.iter().map(|survey| survey.tally.records).sum();
     let bytes = HumanBytes(surveys.iter().map(|survey| survey.tally.bytes).sum());
     format!("{records} record(s), {bytes}, in {} partition(s)", surveys.len())
+}
+
+fn will_need_hold(plan: &TopicPlan<'_>, surveys: &[Survey]) -> bool {
+    let newer = match &plan.action {
+        Action::Extend { newer, .. } => newer.as_slice(),
+        Action::Create(_) | Action::Compare(_) => &[],
+    };
+    let now_ms = Clock::system().now_ms();
+    plan.saved.was_held
+        || surveys.iter().enumerate().any(|(index, survey)| {
+            expires(&plan.config, &[survey.tally, newer.get(index).copied().unwrap_or_default()], now_ms)
+        })
 }
 
 /// True if retention may soon delete records of a partition with these batches.

@@ -4,14 +4,16 @@ use std::collections::BTreeSet;
 
 use uuid::Uuid;
 
-use super::copy::{ReadBack, TargetLog as _, read_back};
+use super::copy::{Progress, ReadBack, Tally, TargetLog as _, read_back};
 use super::live::{LiveCluster, LiveTopic, Settings, about};
 use super::options::TopicNames;
 use super::saved::SavedTopic;
-use super::{Order, Report, groups};
+use super::{Order, Report, groups, restored_batches};
 use crate::error::{BackupError, Result, failed};
 use crate::manifest::Manifest;
+use crate::parallel;
 use klamm_base::error::ErrorCode;
+use klamm_client::admin::permissions::{self, Operation};
 use klamm_client::admin::topics::NewTopic;
 use klamm_client::failure::Failure;
 use klamm_config::key::find;
@@ -34,6 +36,8 @@ pub(super) enum Action {
     Extend {
         topic: LiveTopic,
         new_settings: Settings,
+        /// The records of other producers, by partition, as far as they are known.
+        newer: Vec<Tally>,
     },
     /// An earlier run has ended its restore. Has the contents of each partition.
     Compare(Vec<ReadBack>),
@@ -69,9 +73,9 @@ pub(super) fn may_use(
     Ok(begin_restored.contains(&true))
 }
 
-pub(super) fn creation_failed(name: &str, failure: Failure) -> BackupError {
+pub(super) fn creation_failed(order: &Order<'_>, name: &str, failure: Failure) -> BackupError {
     if failure.code() == Some(ErrorCode::TopicAlreadyExists) {
-        return exists(name);
+        return exists(order, name);
     }
     if failure.code() == Some(ErrorCode::InvalidReplicationFactor) {
         return BackupError::Failed(format!(
@@ -81,12 +85,16 @@ pub(super) fn creation_failed(name: &str, failure: Failure) -> BackupError {
     about(name)(failure)
 }
 
-pub(super) fn exists(name: &str) -> BackupError {
+/// The advice names the backup, because each of its steps may change which one is the default.
+pub(super) fn exists(order: &Order<'_>, name: &str) -> BackupError {
+    let id = order.id.map(|id| format!("--id {id} ")).unwrap_or_default();
+    let with_id = order.id.map(|id| format!(" with --id {id}")).unwrap_or_default();
     BackupError::Failed(format!(
-        "topic {name} exists, and was not changed. Choose one of these:\n  \
-         --as NAME  restores the saved topic under another name\n  \
-         --append   adds the saved records behind those that {name} has now\n\
-         Or, if you do not need the present topic, stop the clients that create it, delete it, and run this command again."
+        "topic {name} exists, and was not changed. Add one of these:\n  \
+         {id}--as NAME  restores the saved topic under another name\n  \
+         {id}--append   adds the saved records behind those that {name} has now\n\
+         Or, if you do not need the present topic, stop the clients that create it, delete it, and run this command \
+         again{with_id}."
     ))
 }
 
@@ -112,12 +120,14 @@ impl<'a> TopicPlan<'a> {
 
         let source = source_of(manifest, &names.saved);
         let plan = match live.describe(name)? {
-            None => Self::for_new_topic(live, name, saved, source)?,
+            None => Self::for_new_topic(order, live, name, saved, source)?,
             Some(topic) => Self::for_existing_topic(order, live, name, saved, source, topic)?,
         };
         if matches!(plan.action, Action::Compare(_)) {
             return Ok(plan);
         }
+        report.warnings.extend(compare_lifetimes(name, &plan.saved.config, &plan.config)?);
+        plan.check_permissions(live)?;
         if let Action::Extend { topic, .. } = &plan.action {
             report.warnings.extend(plan.differences(topic));
         }
@@ -137,6 +147,7 @@ impl<'a> TopicPlan<'a> {
     }
 
     fn for_new_topic(
+        order: &Order<'_>,
         live: &LiveCluster<'_>,
         name: &'a str,
         saved: SavedTopic,
@@ -145,7 +156,8 @@ impl<'a> TopicPlan<'a> {
         let topic = NewTopic::new(name, saved.partition_count(), saved.replication_factor)
             .with_configs(&saved.settings)
             .with_configs([(RESTORE_SOURCE, source)]);
-        let validated = live.create(topic.clone(), true).map_err(|failure| creation_failed(name, failure))?;
+        let validated =
+            live.create(topic.clone(), true).map_err(|failure| creation_failed(order, name, failure))?;
         Ok(Self {
             name,
             saved,
@@ -173,7 +185,7 @@ impl<'a> TopicPlan<'a> {
             return Ok(Self {
                 name,
                 saved,
-                action: Action::Extend { topic, new_settings: Settings::new() },
+                action: Action::Extend { topic, new_settings: Settings::new(), newer: Vec::new() },
                 config,
             });
         }
@@ -189,14 +201,15 @@ impl<'a> TopicPlan<'a> {
             if saved.is_empty() && has_layout_of(&topic, &saved) {
                 return Ok(Self { name, saved, action: Action::Compare(Vec::new()), config });
             }
-            return Err(exists(name));
+            return Err(exists(order, name));
         }
         let contents = read_contents(live, name, &topic, saved.id)?;
-        if contents.iter().any(|partition| partition.restored.records > 0) {
+        let has_restored = contents.iter().any(|partition| partition.restored.records > 0);
+        if has_restored && !(order.options.append && is_partly_restored(live, &saved, &contents)?) {
             return Ok(Self { name, saved, action: Action::Compare(contents), config });
         }
         if !order.options.append {
-            return Err(exists(name));
+            return Err(exists(order, name));
         }
 
         let mut new_settings = saved.settings.clone();
@@ -212,7 +225,36 @@ impl<'a> TopicPlan<'a> {
                  another name with --as NAME"
             ));
         }
-        Ok(Self { name, saved, action: Action::Extend { topic, new_settings }, config })
+        let newer = contents.iter().map(|partition| partition.newer).collect();
+        Ok(Self { name, saved, action: Action::Extend { topic, new_settings, newer }, config })
+    }
+
+    /// Checks what the restore would otherwise miss only after it has closed the topic.
+    fn check_permissions(&self, live: &LiveCluster<'_>) -> Result<()> {
+        let name = self.name;
+        let mut needed = vec![Operation::Read, Operation::Write, Operation::AlterConfigs];
+        if let Action::Extend { topic, .. } = &self.action
+            && topic.partition_count < self.saved.partition_count()
+        {
+            needed.push(Operation::Alter);
+        }
+
+        let mut missing = Vec::new();
+        for operation in
+            live.retry(async || permissions::missing_on_topic(live.cluster, name, &needed).await)?
+        {
+            missing.push(format!("{operation:?} on topic {name}"));
+        }
+        for group in self.saved.groups() {
+            if !live.retry(async || permissions::may_commit(live.cluster, &group.name, name).await)? {
+                missing.push(format!("Read on group {}", group.name));
+            }
+        }
+
+        if missing.is_empty() {
+            return Ok(());
+        }
+        failed(format!("the user lacks these permissions: {}. Nothing was changed", missing.join(", ")))
     }
 
     /// Describes what an existing topic keeps although the saved one differs.
@@ -237,6 +279,45 @@ impl<'a> TopicPlan<'a> {
         }
         kept.into_iter().map(|difference| format!("topic {} keeps its {difference}.", self.name)).collect()
     }
+}
+
+/// Refuses compaction that the saved topic did not have, and warns of a shorter retention. Defaults count as well.
+pub(super) fn compare_lifetimes(
+    name: &str,
+    saved: &TopicConfig,
+    target: &TopicConfig,
+) -> Result<Vec<String>> {
+    if target.compacts() && !saved.compacts() {
+        return failed(format!(
+            "topic {name} would be compacted, unlike the saved one, and would lose records. Nothing was changed. Give it \
+             cleanup.policy=delete, after creating it if necessary, and restore it with --append"
+        ));
+    }
+
+    let mut warnings = Vec::new();
+    for (key, saved_limit, limit) in [
+        ("retention.ms", saved.retention_ms, target.retention_ms),
+        ("retention.bytes", saved.retention_bytes, target.retention_bytes),
+    ] {
+        let was_unlimited = !saved.deletes() || saved_limit < 0;
+        if target.deletes() && limit >= 0 && (was_unlimited || limit < saved_limit) {
+            warnings.push(format!(
+                "topic {name} will delete records sooner than the saved one, by {key}={limit}."
+            ));
+        }
+    }
+    Ok(warnings)
+}
+
+/// True if a restore has stopped halfway, and its setting was removed since.
+fn is_partly_restored(live: &LiveCluster<'_>, saved: &SavedTopic, contents: &[ReadBack]) -> Result<bool> {
+    let stage = live.pace.stage("read", saved.bytes());
+    let absent = ReadBack::default();
+    let partitions = saved.partitions.iter().enumerate().collect();
+    let progress = parallel::map(partitions, parallel::TRANSFERS, |(index, partition)| {
+        restored_batches(live, saved, partition, &stage).progress(contents.get(index).unwrap_or(&absent))
+    })?;
+    Ok(progress.contains(&Progress::Partial) && !progress.contains(&Progress::Unknown))
 }
 
 fn has_layout_of(topic: &LiveTopic, saved: &SavedTopic) -> bool {

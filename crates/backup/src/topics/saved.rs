@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::Order;
 use super::batches::AbortedRanges;
-use super::choice::lacks_topic;
+use super::catalog::lacks_topic;
 use crate::error::{BackupError, Result, failed};
 use crate::losses;
 use crate::offloaded::{Access, Offloaded, Tier, show};
@@ -18,6 +18,7 @@ use crate::restore::OpenedBackup;
 use crate::retention::is_listed;
 use klamm_base::types::Offset;
 use klamm_config::topic::RESTORE_SOURCE;
+use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_log::Partition;
 use klamm_metadata::ConfigResource;
 use klamm_remote::bucket::{Bucket, Location};
@@ -27,9 +28,14 @@ use klamm_remote::segment::Segment;
 const THROTTLES: [&str; 2] =
     ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 
+/// The topic keys that decide how long records stay.
+const LIFETIME_KEYS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
+
 pub(super) struct SavedTopic {
     pub id: Uuid,
     pub settings: BTreeMap<String, String>,
+    /// With the saved cluster's defaults for [`LIFETIME_KEYS`].
+    pub config: TopicConfig,
     pub replication_factor: i16,
     pub was_held: bool,
     pub partitions: Vec<SavedPartition>,
@@ -110,6 +116,7 @@ impl SavedTopic {
 
         let mut saved = Self {
             id: topic.id,
+            config: saved_config(backup, &settings),
             settings,
             replication_factor: i16::try_from(replicas).unwrap_or(i16::MAX),
             was_held: is_listed(image, name),
@@ -181,6 +188,19 @@ impl SavedTopic {
     }
 }
 
+fn saved_config(backup: &OpenedBackup, settings: &BTreeMap<String, String>) -> TopicConfig {
+    let cluster_wide = backup.image.config(&ConfigResource::cluster());
+    let mut effective_settings = settings.clone();
+    for key in LIFETIME_KEYS {
+        let broker_key = format!("log.{key}");
+        let of_file = backup.manifest.nodes[0].topic_defaults.get(&broker_key);
+        if let Some(value) = cluster_wide.and_then(|values| values.get(&broker_key)).or(of_file) {
+            effective_settings.entry(key.to_owned()).or_insert_with(|| value.clone());
+        }
+    }
+    TopicConfig::resolve(&effective_settings, &BrokerConfig::default())
+}
+
 pub(super) fn unfinished_transactions(log: &Partition, repairs: &Repairs) -> AbortedRanges {
     let mut unfinished = AbortedRanges::default();
     for producer in log.producers() {
@@ -192,7 +212,7 @@ pub(super) fn unfinished_transactions(log: &Partition, repairs: &Repairs) -> Abo
     unfinished
 }
 
-fn open_tier(order: &Order<'_>, backup: &OpenedBackup, topic: &str) -> Result<Arc<Bucket>> {
+pub(super) fn open_tier(order: &Order<'_>, backup: &OpenedBackup, topic: &str) -> Result<Arc<Bucket>> {
     if let Some(bucket) = order.bucket {
         return Ok(Arc::clone(bucket));
     }

@@ -10,7 +10,10 @@ use tokio::runtime::Runtime;
 use uuid::Uuid;
 
 use super::batches::CommittedBatches;
-use super::copy::{Page, PartitionCopy, RestoredBatches, Survey, Tally, TargetLog, read_back};
+use super::copy::{
+    Page, PartitionCopy, Progress, ReadBack, RestoredBatches, Survey, Tally, TargetLog, read_back,
+};
+use super::plan::compare_lifetimes;
 use super::saved::{GroupId, Position, SavedPartition, unfinished_transactions};
 use super::{HOLD_MARGIN_MS, expires, schemas};
 use crate::error::{BackupError, Result};
@@ -165,6 +168,22 @@ impl Logs {
         survey.records_before.values().map(|number| found.offsets[number]).collect()
     }
 
+    fn progress(&self, start: Offset) -> Progress {
+        let stage = FREELY.stage("read", 0);
+        let producer = RestoreProducer::new(SAVED_ID);
+        let offsets = start..self.target.offsets().log_end;
+        let found: ReadBack =
+            read_back(&mut self.target(None), offsets, producer.id(), [].into(), &stage).unwrap();
+
+        let partition = SavedPartition {
+            log: Some(Arc::clone(&self.saved)),
+            unfinished: unfinished_transactions(&self.saved, &Repairs::default()),
+            ..SavedPartition::default()
+        };
+        let saved = CommittedBatches::new(&partition, self.runtime.handle(), &stage);
+        RestoredBatches::new(saved, producer, &[]).progress(&found).unwrap()
+    }
+
     fn restored_text(&self) -> String {
         text_of(&data_batches(&self.target, 0))
     }
@@ -265,6 +284,36 @@ fn restored_records_follow_newer_ones_unless_compaction_would_replace_those() {
     let (survey, end) = logs.copy(None, false).unwrap();
     assert_eq!(logs.restored_text(), "NMabcdefg");
     assert_eq!(logs.compare(&survey, end)[..2], [2, 3]);
+}
+
+#[test]
+fn a_copy_is_known_to_be_partial_by_its_batches_alone() {
+    for stored in 0..4 {
+        let logs = Logs::new();
+        logs.copy(Some((stored, Fault::Kill)), false).unwrap_err();
+        append(&logs.target, letters(BatchBuilder::new(), "N"), Origin::Internal).unwrap();
+        assert_eq!(logs.progress(0), Progress::Partial);
+
+        let (_, end) = logs.copy(None, false).unwrap();
+        assert_eq!(logs.restored_text().replace('N', ""), "abcdefg");
+        assert_eq!(logs.progress(0), Progress::Complete);
+        // Records that were deleted after their restore must not return.
+        assert_eq!([logs.progress(3), logs.progress(end)], [Progress::Unknown; 2]);
+    }
+}
+
+#[test]
+fn a_target_that_keeps_fewer_records_is_refused_or_named() {
+    let compare = |saved: &[(&str, &str)], target: &[(&str, &str)]| {
+        compare_lifetimes("t", &config(saved), &config(target))
+    };
+    let compacted = [("cleanup.policy", "compact")];
+    assert!(compare(&[], &compacted).unwrap_err().to_string().contains("would be compacted"));
+    assert!(compare(&compacted, &compacted).unwrap().is_empty());
+    assert!(compare(&[], &[("retention.ms", "-1")]).unwrap().is_empty());
+    assert!(compare(&compacted, &[]).unwrap()[0].contains("retention.ms"));
+    assert!(compare(&[], &[("retention.ms", "7200000")]).unwrap()[0].contains("retention.ms"));
+    assert!(compare(&[], &[("retention.bytes", "1000")]).unwrap()[0].contains("retention.bytes"));
 }
 
 #[test]

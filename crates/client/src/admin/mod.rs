@@ -4,6 +4,7 @@ pub mod access;
 pub mod configs;
 pub mod members;
 pub mod nodes;
+pub mod permissions;
 pub mod reassignments;
 pub mod topics;
 pub mod transactions;

@@ -72,7 +72,7 @@ fn compare(topic: &Topic, deleted: &[Text], restored: &[Text]) -> Checked {
 
 impl Life {
     /// Deletes the topics after their last backup, and restores them. The model keeps them as they are in the backup.
-    pub fn delete_by_mistake(&self, cluster: &mut Cluster, undo: Undo) {
+    pub fn delete_by_mistake(&self, cluster: &mut Cluster, backup_id: &str, undo: Undo) {
         let bootstrap = self.bootstrap(cluster);
         let names: Vec<_> = self.model.topics.keys().map(String::as_str).chain([ORDERS]).collect();
         note("MistakenDeletion", names.join(", "));
@@ -88,7 +88,8 @@ impl Life {
 
         let saved = Vec::from_iter(deleted.keys().copied()).join(",");
         let targets = Vec::from_iter(deleted.keys().map(|name| undo.name_of(name))).join(",");
-        let mut command = format!("restore backups --topic {saved}");
+        // The other backup may have earlier topics of these names.
+        let mut command = format!("restore backups --id {backup_id} --topic {saved}");
         if undo.is_temporary {
             command += &format!(" --as {targets}");
         }

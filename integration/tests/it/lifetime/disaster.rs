@@ -75,6 +75,7 @@ impl Life {
         if deletes {
             self.delete_by_mistake(
                 cluster,
+                ids.last().expect("a backup"),
                 Undo { is_temporary: adds_bucket, may_lack_segments, orders: records },
             );
         }
