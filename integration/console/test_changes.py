@@ -61,7 +61,6 @@ def test_a_reset_that_deletes_records_shows_the_default_and_needs_the_name(visit
         expect(page.get_by_role("main")).to_contain_text("older than 2 days will be deleted")
         confirm(page, "Reset setting", "ledge")
         expect(page.get_by_role("alert")).to_contain_text("Nothing was deleted")
-        assert node.post("/topics/ledger/settings", reset="retention.ms").status == 400
         assert setting(node, "/topics/ledger/settings", "retention.ms")["value"] == "-1"
 
         confirm(page, "Reset setting", "ledger")
@@ -70,22 +69,28 @@ def test_a_reset_that_deletes_records_shows_the_default_and_needs_the_name(visit
         page.close()
 
 
-def test_a_script_needs_the_name_only_for_a_loss(single):
+def test_a_script_changes_a_topics_setting_without_the_name_and_is_warned_of_a_loss(single):
     single.seed(topics={"scripted": 1})
     path = "/topics/scripted/settings"
-    for fields, status in [
-        ({"name": "max.message.bytes", "value": "2000"}, 200),
-        ({"reset": "max.message.bytes"}, 200),
-        ({"name": "retention.ms", "value": "1000"}, 400),
-        ({"name": "retention.ms", "value": "1000", "confirm": "scripted"}, 200),
-        ({"name": "retention.ms", "value": "2000"}, 200),
-        ({"reset": "retention.ms"}, 200),
-        ({"name": "cleanup.policy", "value": "compact"}, 400),
+    for fields, warnings in [
+        ({"name": "max.message.bytes", "value": "2000"}, 0),
+        ({"reset": "max.message.bytes"}, 0),
+        ({"name": "retention.ms", "value": "1500"}, 1),
+        ({"name": "retention.ms", "value": "1000", "confirm": "scripted"}, 0),
+        ({"name": "retention.ms", "value": "2000"}, 0),
+        ({"reset": "retention.ms"}, 0),
+        ({"name": "segment.bytes", "value": "536870912"}, 1),
     ]:
-        assert single.post(path, **fields).status == status, fields
+        response = single.post(path, **fields)
+        assert response.status == 200, response.text
+        assert len(json.loads(response.text)["warnings"]) == warnings, fields
+    assert single.post(path, name="cleanup.policy", value="compact", confirm="other").status == 400
+    assert single.post("/topics/scripted/empty").status == 400
+
     form = {"Content_Type": "application/x-www-form-urlencoded", "Origin": single.url}
     assert single.request(path, "name=retention.ms&value=-1", **form).status == 303
-    assert single.request(path, "reset=retention.ms", **form).status == 400
+    response = single.request(path, "reset=retention.ms", **form)
+    assert (response.status, "older than 7 days" in response.text) == (303, True)
     assert single.post("/topics/scripted/partitions", count="2").status == 200
 
 
@@ -154,6 +159,8 @@ def test_a_brokers_setting_is_changed_and_reset(visit, pair):
     assert values == ["1048588", "2000000"]
     for name in ("log.retention.mss", "log.retention.hours"):
         assert pair.post("/cluster/nodes/2", name=name, value="1").status == 400
+    refused = pair.post("/cluster/nodes/2", name="max.connections", value="1000")
+    assert (refused.status, "--override max.connections=" in refused.text) == (400, True)
 
 
 def test_the_records_of_a_partition_are_deleted_as_previewed(visit, single):
@@ -274,6 +281,29 @@ def test_a_schema_is_checked_registered_and_deleted(visit):
         page.close()
 
 
+def test_a_soft_deletion_is_made_permanent(visit):
+    with started("--schema-registry=127.0.0.1:0") as node:
+        for schema in ('"int"', '"long"'):
+            assert node.post("/schemas", subject="gone", schema=schema).status == 200
+        assert node.post("/schemas/gone/delete", version="1", confirm="gone").status == 200
+        page = visit(node)
+        page.goto("/schemas/gone")
+        press(page, "Delete version 1 permanently…")
+        assert cells(page, "Preview") == [["Versions", "2", "2"], ["Soft-deleted versions", "1", "none"]]
+        confirm(page, "Delete version", "gone")
+        expect_done(page, "The schemas were deleted.")
+
+        assert node.post("/schemas/gone/delete", confirm="gone").status == 200
+        assert node.post("/schemas/gone/delete", confirm="gone").status == 404
+        page.goto("/schemas")
+        press(page, "Delete gone permanently…")
+        assert cells(page, "Preview")[1] == ["Soft-deleted versions", "2", "none"]
+        confirm(page, "Delete subject", "gone")
+        expect_done(page, "The schemas were deleted.")
+        assert node.post("/schemas/gone/delete", permanent="true", confirm="gone").status == 404
+        page.close()
+
+
 def test_each_change_of_a_subject_needs_its_own_permission(pair):
     def statuses(user):
         return [
@@ -333,6 +363,8 @@ def test_an_acl_change_that_locks_the_user_out_needs_the_name(visit):
         denial = {"preset": "custom", "resource_type": "CLUSTER", "operation": "ALTER", "permission": "DENY"}
         assert node.post("/cluster/acls", principal="User:*", **denial).status == 400
         assert node.post("/cluster/acls", principal="User:other", **denial).status == 200
+        assert "no effect" in preview(node, "/cluster/acls", principal="user:ann", **denial)["notes"][0]
+        assert "no effect" in node.post("/cluster/acls", principal="User: ann", **denial).text
 
         page = visit(node)
         page.goto("/cluster/acls")

@@ -4,7 +4,8 @@
 //!
 //! - `preview=true` changes nothing, and shows the old and the new values.
 //! - `seen` comes from a preview. The action is refused if its effect is no longer the same.
-//! - `confirm` is the name of what is changed. It is required if something can be lost.
+//! - `confirm` is the name of what is changed. It is required if something can be lost, but see
+//!   [`Change::exempt_scripts`].
 
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -34,6 +35,11 @@ pub(crate) fn preview_field() -> Markup {
     ui::hidden("preview", "true")
 }
 
+/// The field that makes a form lead to the preview only if something can be lost.
+pub(crate) fn preview_of_loss_field() -> Markup {
+    ui::hidden("confirm", "")
+}
+
 /// What a change is about.
 pub(crate) struct Target {
     /// For example `topic`.
@@ -59,6 +65,7 @@ pub(crate) struct Change {
     differences: Vec<Difference>,
     losses: Vec<String>,
     possible_losses: Vec<String>,
+    warnings: Vec<String>,
     notes: Vec<String>,
     details: Markup,
     /// Parameters that the preview has resolved, so that the confirmation does what it has shown.
@@ -66,6 +73,7 @@ pub(crate) struct Change {
     /// Checksum of what must not change between preview and confirmation.
     basis: u32,
     denial: Option<Error>,
+    are_scripts_exempt: bool,
 }
 
 /// What the gate does with a request.
@@ -85,11 +93,13 @@ impl Change {
             differences: Vec::new(),
             losses: Vec::new(),
             possible_losses: Vec::new(),
+            warnings: Vec::new(),
             notes: Vec::new(),
             details: Markup::default(),
             pinned: Vec::new(),
             basis: 0,
             denial: None,
+            are_scripts_exempt: false,
         }
     }
 
@@ -98,6 +108,12 @@ impl Change {
         if let Err(denial) = visit.require(operation, resource) {
             self.denial.get_or_insert(denial);
         }
+    }
+
+    /// For an action that a release has accepted without a name. A request with none of the confirmation's parameters
+    /// still goes ahead, and gets the losses as warnings. So each form for the action must have one of them.
+    pub(crate) fn exempt_scripts(&mut self) {
+        self.are_scripts_exempt = true;
     }
 
     /// Makes a preview outdated once this fact is different.
@@ -133,6 +149,11 @@ impl Change {
         self.possible_losses.push(sentence);
     }
 
+    /// Says why the change is probably a mistake, in the preview and in the response.
+    pub(crate) fn add_warning(&mut self, sentence: String) {
+        self.warnings.push(sentence);
+    }
+
     pub(crate) fn add_note(&mut self, sentence: String) {
         self.notes.push(sentence);
     }
@@ -154,6 +175,10 @@ impl Change {
         !self.losses.is_empty() || !self.possible_losses.is_empty()
     }
 
+    fn is_exempt(&self, form: &Form) -> bool {
+        self.are_scripts_exempt && form.iter().all(|(name, _)| !PARAMETERS.contains(&name))
+    }
+
     fn verdict(&self, form: &Form) -> Result<Verdict> {
         if form.choice("preview", &["false", "true"])? == "true" {
             return Ok(Verdict::Preview);
@@ -162,7 +187,7 @@ impl Change {
         let needs_name = match form.get("seen") {
             Some(seen) if seen != self.fingerprint() => return Ok(Verdict::Outdated),
             Some(_) => self.can_lose(),
-            None => !self.losses.is_empty(),
+            None => !self.losses.is_empty() && !self.is_exempt(form),
         };
         if needs_name && form.text("confirm") != self.target.name {
             return Ok(Verdict::Unconfirmed);
@@ -175,8 +200,13 @@ impl Change {
         let Target { kind, name, .. } = &self.target;
         let refusal = match self.verdict(&visit.form)? {
             Verdict::Apply => {
-                for sentence in self.possible_losses {
-                    visit.warn(sentence);
+                if self.is_exempt(&visit.form) {
+                    for sentence in &self.losses {
+                        visit.warn(sentence.clone());
+                    }
+                }
+                for sentence in self.possible_losses.iter().chain(&self.warnings) {
+                    visit.warn(sentence.clone());
                 }
                 return Ok(None);
             }
@@ -219,7 +249,7 @@ impl Change {
         let mut data = json!({
             "changes": self.differences,
             "losses": self.all_losses().collect::<Vec<_>>(),
-            "notes": self.notes,
+            "notes": self.warnings.iter().chain(&self.notes).collect::<Vec<_>>(),
             "seen": self.fingerprint(),
             "confirm": self.can_lose().then_some(&self.target.name),
         });
@@ -267,6 +297,7 @@ impl Change {
                     }
                     form.body.confirmation method="post" action=(visit.path) {
                         (self.details)
+                        @for warning in &self.warnings { (ui::callout(Tone::Warning, "Check this", &html! { (warning) })) }
                         @for note in &self.notes { p.muted { (note) } }
                         (self.fields(&visit.form))
                         @if self.can_lose() {
@@ -329,6 +360,24 @@ mod tests {
                 expected,
                 "{query}"
             );
+        }
+    }
+
+    #[test]
+    fn only_a_request_without_any_parameter_of_the_confirmation_is_exempt() {
+        let mut deleting = change("9", "7");
+        deleting.add_loss("Records are deleted.".to_owned());
+        deleting.exempt_scripts();
+
+        for (query, expected) in [
+            ("name=retention.ms&value=5", Verdict::Apply),
+            ("confirm=", Verdict::Unconfirmed),
+            ("confirm=order", Verdict::Unconfirmed),
+            ("SEEN", Verdict::Unconfirmed),
+            ("SEEN&confirm=orders", Verdict::Apply),
+            ("preview=true", Verdict::Preview),
+        ] {
+            assert_eq!(verdict(&deleting, query), expected, "{query}");
         }
     }
 

@@ -34,10 +34,11 @@ const TOPIC_KEYS: [&str; 16] = [
 ];
 
 /// Own settings of topics, such that each default matters to one of them.
-const KINDS_OF_TOPICS: [&[(&str, &str)]; 3] = [
+const KINDS_OF_TOPICS: [&[(&str, &str)]; 4] = [
     &[],
     &[("cleanup.policy", "compact,delete")],
     &[("cleanup.policy", "delete"), ("remote.storage.enable", "true")],
+    &[("remote.storage.enable", "true"), ("retention.ms", "-1"), ("retention.bytes", "-1")],
 ];
 
 /// True for a key of a topic or a broker of which some change deletes more.
@@ -277,6 +278,9 @@ mod tests {
             ),
             ("", "log.cleaner.delete.retention.ms=5", "Tombstones"),
             ("", "log.local.retention.ms=5", "their own records"),
+            ("", "log.local.retention.ms=604800000", "their own records"),
+            ("log.retention.bytes=5", "log.local.retention.bytes=5", "their own records"),
+            ("log.local.retention.ms=5", "log.local.retention.ms=6", ""),
             ("klamm.retention.hold.topics=a,b", "klamm.retention.hold.topics=b", "deleted: a."),
             ("klamm.retention.hold.topics=*", "klamm.retention.hold.topics=b", "deleted: *."),
             ("klamm.retention.hold.topics=a", "klamm.retention.hold.topics=*", ""),

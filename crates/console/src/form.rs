@@ -54,18 +54,19 @@ impl Form {
         }
     }
 
-    /// Parses an object of strings and integers.
+    /// Parses an object of strings, integers and booleans.
     pub(crate) fn from_json(body: &[u8]) -> Result<Self> {
         let invalid = |reason: String| {
-            Error::invalid(format!("Expected a JSON object of strings and integers: {reason}."))
+            Error::invalid(format!("Expected a JSON object of strings, integers and booleans: {reason}."))
         };
         let object: serde_json::Map<String, Value> =
             serde_json::from_slice(body).map_err(|error| invalid(error.to_string()))?;
         let pairs = object.into_iter().map(|(name, value)| match value {
             Value::String(text) => Ok((name, text)),
             Value::Number(number) if !number.is_f64() => Ok((name, number.to_string())),
-            Value::Null | Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => {
-                Err(invalid(format!("{name:?} is neither")))
+            Value::Bool(flag) => Ok((name, flag.to_string())),
+            Value::Null | Value::Number(_) | Value::Array(_) | Value::Object(_) => {
+                Err(invalid(format!("{name:?} is none of these")))
             }
         });
         pairs.collect::<Result<_>>().map(Self)
@@ -228,6 +229,13 @@ mod tests {
         let json = Form::from_json(br#"{"a": "1\r\n2", "b": 3}"#).unwrap();
         assert_eq!((json.text("a"), json.text("b")), ("1\r\n2", "3"));
         assert!(Form::from_json(br#"{"a": {"b": 1}}"#).is_err());
+    }
+
+    #[test]
+    fn a_boolean_in_json_is_its_word() {
+        let json = Form::from_json(br#"{"preview": true, "permanent": false}"#).unwrap();
+        assert_eq!(json.text("preview"), "true");
+        assert_eq!(json.text("permanent"), "false");
     }
 
     #[test]

@@ -11,6 +11,7 @@ mod confirmation;
 mod deletion;
 mod error;
 mod form;
+mod lockout;
 mod pages;
 mod query;
 mod records;
@@ -31,6 +32,7 @@ use unsent::Unsent;
 
 pub use browser::{has_json_body, protect};
 pub use klamm_activity::problems::Finding;
+pub use lockout::Authorization;
 pub use query::topics::Summary;
 pub use root::Root;
 pub use routes::{asset, has_path, landing, refusal, wants_json};

@@ -5,15 +5,14 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 
-use crate::{Finding, Summary};
+use crate::{Authorization, Finding, Summary};
 use klamm_base::types::{NodeId, TimestampMs};
 use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
 use klamm_config::BrokerConfig;
 use klamm_registry_client::InProcess;
-use klamm_security::acl::{AclParts, Operation, ResourceType};
-use klamm_security::principal::Principal;
+use klamm_security::acl::{Operation, ResourceType};
 
 /// Facts about the node that do not change.
 #[derive(Clone, Debug, Default)]
@@ -72,8 +71,8 @@ pub trait Session: Send + Sync {
     /// True if the node's ACLs allow the operation. It only avoids requests and buttons that would be denied.
     fn may(&self, operation: Operation, resource: (ResourceType, &str)) -> bool;
 
-    /// The permissions on the cluster that the user or the nodes need, and would lose by this change of the ACLs.
-    fn lockouts(&self, added: &[AclParts], removed: &[AclParts]) -> Vec<(Principal, Operation)>;
+    /// What the node decides the user's requests by; `None` without an authorizer.
+    fn authorization(&self) -> Option<Authorization>;
 
     /// This node's configuration. Pages show of it only the defaults that a topic inherits.
     fn node_config(&self) -> Arc<BrokerConfig>;

@@ -175,10 +175,17 @@ impl Visit {
             "console action"
         );
         if self.wants_json {
-            self.json(result)
-        } else {
-            self.root.redirect(&url(path, &[("done", done.name())]))
+            return self.json(result);
         }
+
+        let redirect = self.root.redirect(&url(path, &[("done", done.name())]));
+        let warnings = self.take_warnings();
+        if warnings.is_empty() {
+            return redirect;
+        }
+        // For a script that posts a form. A browser has shown the warnings in the preview.
+        let (parts, _) = redirect.into_parts();
+        (parts.status, parts.headers, format!("Warning: {}\n", warnings.join(" "))).into_response()
     }
 
     /// Runs CPU-heavy work on a thread of its own, so that it delays no Kafka request. Dropping the future stops it.

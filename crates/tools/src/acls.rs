@@ -7,12 +7,13 @@ use std::io::{self, Write as _};
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 
 use super::options::{ConnectAny, join};
-use super::users::Users;
 use super::{Output, Tool};
 use klamm_client::admin::access::{self, ANY, Role};
+use klamm_client::admin::users::Users;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
 use klamm_client::text;
+use klamm_command::warn;
 use klamm_security::acl::{self, AclParts, CLUSTER, Operation, Permission, ResourceType, WILDCARD};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
@@ -171,7 +172,9 @@ impl Options {
         if self.add {
             let users = Users::of(&cluster).await;
             for principal in self.allow_principal.iter().chain(&self.deny_principal) {
-                users.warn_of_principal(principal.trim());
+                if let Some(warning) = users.principal_warning(principal.trim()) {
+                    warn(&warning);
+                }
             }
         }
         for (resource, entries) in acls {

@@ -47,7 +47,6 @@ mod streams_reset;
 pub(crate) mod time;
 mod topics;
 mod transactions;
-mod users;
 mod verifiable_producer;
 
 use std::ffi::{OsStr, OsString};

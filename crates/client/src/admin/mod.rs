@@ -8,6 +8,7 @@ pub mod permissions;
 pub mod reassignments;
 pub mod topics;
 pub mod transactions;
+pub mod users;
 
 use std::collections::BTreeMap;
 

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::confirmation::{self, Change, Target, preview_field};
+use crate::confirmation::{self, Change, Target, preview_field, preview_of_loss_field};
 use crate::error::{Error, Result};
 use crate::form::segment;
 use crate::ui::format::{clipped, number};
@@ -95,7 +95,10 @@ struct Plan {
 }
 
 fn change_of(title: &'static str, cluster: &str) -> Change {
-    Change::new(title, Target { kind: "cluster", name: cluster.to_owned(), path: "/lab".to_owned() })
+    let mut change =
+        Change::new(title, Target { kind: "cluster", name: cluster.to_owned(), path: "/lab".to_owned() });
+    change.exempt_scripts();
+    change
 }
 
 fn plan_fault(visit: &Visit, is_rule: bool) -> Result<Plan> {
@@ -239,6 +242,7 @@ fn render(visit: &Visit, page: &Page, failure: Option<&str>) -> Markup {
             div.columns {
                 (ui::card("Inject a fault", &html! {
                     form.body method="post" action="/lab" {
+                        (preview_of_loss_field())
                         (ui::field(&visit.form, "text", "Rule or event", "Produce topic=orders error=NOT_ENOUGH_REPLICAS"))
                         div.toolbar {
                             (ui::select(&visit.form, "cluster", "Cluster", &names))

@@ -1,13 +1,13 @@
 //! The node's schema registry, which starts on first use.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use super::BrokerHandles;
 use klamm_registry_server::leader::Turns;
 use klamm_registry_server::{Host, Link, Permissions, Server};
-use klamm_security::acl::{Acl, AclParts, Operation, ResourceType};
-use klamm_security::authorizer::Requester;
+use klamm_security::acl::{Operation, ResourceType};
+use klamm_security::authorizer::{Authorizer, Requester};
 use klamm_security::denials::{Action, Circumstances};
 use klamm_security::principal::Principal;
 
@@ -74,34 +74,9 @@ impl RegistryUser {
             || self.is_allowed(operation, resource)
     }
 
-    /// The permissions on the cluster that a change of the ACLs would take away, among those without which this user
-    /// cannot undo it, or the nodes cannot work together. ACLs for the nodes' own addresses are not considered.
-    pub fn lockouts(&self, added: &[AclParts], removed: &[AclParts]) -> Vec<(Principal, Operation)> {
-        let Some(access) = &self.broker.access else { return Vec::new() };
-        let image = self.broker.metadata.image();
-        let before = image.security.acls();
-
-        let mut after = before.clone();
-        for acl in added {
-            after.add(Arc::new(Acl::from(acl.clone())));
-        }
-        for acl in removed {
-            after.remove(&Acl::from(acl.clone()));
-        }
-
-        let user = self.requester();
-        let node = Requester { principal: &self.broker.principal, host: Ipv4Addr::LOCALHOST.into() };
-        let mut lost = Vec::new();
-        for (requester, operation) in
-            [(user, Operation::Alter), (user, Operation::Describe), (node, Operation::ClusterAction)]
-        {
-            if access.allows_on_cluster(before, requester, operation)
-                && !access.allows_on_cluster(&after, requester, operation)
-            {
-                lost.push((requester.principal.clone(), operation));
-            }
-        }
-        lost
+    /// `None` if the node has no authorizer.
+    pub fn authorizer(&self) -> Option<&Authorizer> {
+        Some(self.broker.access.as_ref()?.authorizer())
     }
 }
 

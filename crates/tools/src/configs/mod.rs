@@ -7,10 +7,10 @@ pub(crate) mod scram;
 use std::path::PathBuf;
 
 use super::options::{ConnectAny, join};
-use super::users::Users;
 use super::{Output, Tool};
 use changes::Changes;
 use klamm_client::admin::configs::{self, Kind, source_name};
+use klamm_client::admin::users::Users;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
 
@@ -322,7 +322,10 @@ async fn describe(
 async fn warn_of_mistyped_user(cluster: &Cluster, entities: &[Entity]) {
     let user = entities.iter().find(|entity| entity.kind == EntityType::Users);
     if let Some(name) = user.and_then(|entity| entity.name.as_deref()).filter(|name| !name.is_empty()) {
-        Users::of(cluster).await.warn_of_typo(name);
+        let users = Users::of(cluster).await;
+        if let Some(warning) = users.typo_warning(name) {
+            klamm_command::warn(&warning);
+        }
     }
 }
 

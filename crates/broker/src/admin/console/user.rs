@@ -17,14 +17,13 @@ use klamm_client::client_config::ClientConfig;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
 use klamm_config::BrokerConfig;
-use klamm_console::{Detail, Finding, LabApi, OffsetsTopic, Session, Summary};
+use klamm_console::{Authorization, Detail, Finding, LabApi, OffsetsTopic, Session, Summary};
 use klamm_log::Partition;
 use klamm_metadata::TopicImage;
 use klamm_registry_client::InProcess;
 use klamm_registry_server::Call;
-use klamm_security::acl::{AclParts, CLUSTER, Operation, ResourceType};
+use klamm_security::acl::{CLUSTER, Operation, ResourceType};
 use klamm_security::caller::Caller;
-use klamm_security::principal::Principal;
 use klamm_server::faults::rule::{Action, Event, Rule};
 use klamm_server::node::problems;
 use klamm_server::node::schemas::RegistryUser;
@@ -72,8 +71,15 @@ impl Session for User {
         self.rights.would_pass(operation, resource)
     }
 
-    fn lockouts(&self, added: &[AclParts], removed: &[AclParts]) -> Vec<(Principal, Operation)> {
-        self.rights.lockouts(added, removed)
+    fn authorization(&self) -> Option<Authorization> {
+        let broker = &self.admin.broker;
+        Some(Authorization {
+            authorizer: self.rights.authorizer()?.clone(),
+            acls: broker.metadata.image().security.acls().clone(),
+            user: self.rights.principal.clone(),
+            host: self.rights.host,
+            node: broker.principal.clone(),
+        })
     }
 
     fn node_config(&self) -> Arc<BrokerConfig> {

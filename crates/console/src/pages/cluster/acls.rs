@@ -17,7 +17,9 @@ use crate::ui::format::clipped;
 use crate::ui::layout::{Done, Section};
 use crate::ui::{self, Tone};
 use crate::visit::Visit;
+use klamm_base::types::invalid_topic_name;
 use klamm_client::admin::access::{self, Role};
+use klamm_client::admin::users::Users;
 use klamm_security::acl::{
     AclParts, CLUSTER, Operation, PatternType, Permission, ResourceType, WILDCARD, is_network,
 };
@@ -266,6 +268,18 @@ fn allowing(form: &Form, kind: ResourceType, parameter: &str, operation: Operati
         )));
     }
 
+    // Topics can start with `.` or `..`, although they cannot have those names.
+    let is_dotted_prefix = pattern_type == PatternType::Prefixed && matches!(resource, "." | "..");
+    if kind == ResourceType::Topic
+        && !is_wildcard
+        && !is_dotted_prefix
+        && invalid_topic_name(resource).is_some()
+    {
+        return Err(Error::invalid(format!(
+            "{parameter}: no topic can match {resource:?}. Give one name, of ASCII letters, digits, '.', '_' and '-'."
+        )));
+    }
+
     if operation != Operation::All && !kind.operations().contains(&operation) {
         return Err(Error::invalid(format!("operation: {operation} is not an operation on {kind}.")));
     }
@@ -316,13 +330,9 @@ fn requested(form: &Form) -> Result<Vec<AclParts>> {
 /// Shows the effect of adding and removing ACLs, and makes the change once it is confirmed.
 async fn change_acls(visit: &Visit, added: &[AclParts], removed: &[AclParts]) -> Result<Response> {
     let existing = load_enforced(visit).await?;
-    let lockouts = visit.session.lockouts(added, removed);
 
     let title = if removed.is_empty() { "Create ACLs" } else { "Delete ACL" };
-    let principal = match lockouts.first() {
-        Some((principal, _)) => principal.as_str(),
-        None => visit.form.text("principal").trim(),
-    };
+    let principal = visit.form.text("principal").trim();
     let mut change =
         Change::new(title, Target { kind: "principal", name: principal.to_owned(), path: PATH.to_owned() });
     change.needs(visit, Operation::Alter, THE_CLUSTER);
@@ -336,13 +346,17 @@ async fn change_acls(visit: &Visit, added: &[AclParts], removed: &[AclParts]) ->
         }
         change.add(&acl.text(), "exists", "deleted");
     }
-    for (principal, operation) in &lockouts {
-        let principal = principal.as_str();
-        change.add_loss(if *operation == Operation::ClusterAction {
-            format!("The nodes, as {principal}, will lose {operation} on the cluster, and will stop working together.")
-        } else {
-            format!("You, as {principal}, will lose {operation} on the cluster, and with it access to the ACLs.")
-        });
+
+    if let Some(authorization) = visit.session.authorization() {
+        for loss in authorization.losses(added, removed) {
+            change.add_loss(loss);
+        }
+    }
+    if !added.is_empty() {
+        let users = Users::of(&visit.cluster).await;
+        if let Some(warning) = users.principal_warning(principal) {
+            change.add_warning(format!("The ACL may have no effect: {warning}"));
+        }
     }
     if let Some(response) = change.review(visit)? {
         return Ok(response);
@@ -430,6 +444,8 @@ mod tests {
         for (query, parameter) in [
             ("principal=alice&topic=t", "principal:"),
             ("principal=User:a&topic=t&host=example.test", "host:"),
+            ("principal=User:a&topic=orders,+pay", "topic:"),
+            ("principal=User:a&topic=a/&pattern_type=PREFIXED", "topic:"),
             ("principal=User:a&topic=orders-*", "topic:"),
             ("principal=User:a&topic=*&pattern_type=PREFIXED", "topic:"),
             ("preset=consumer&principal=User:a&topic=t", "group:"),

@@ -10,6 +10,7 @@ use super::THE_CLUSTER;
 use crate::confirmation::{self, Change, Target};
 use crate::deletion;
 use crate::error::{Error, Result};
+use crate::lockout;
 use crate::pages::settings::{Edit, Editor, Transition, add_transitions, add_unknown_default, value_text};
 use crate::query::settings::{self, HIDDEN, Source, config_of, effective_value};
 use crate::query::wait_until;
@@ -20,7 +21,7 @@ use crate::visit::Visit;
 use klamm_base::types::NodeId;
 use klamm_client::admin::configs::{self, Kind};
 use klamm_config::Layers;
-use klamm_config::broker::{can_lock_out, known};
+use klamm_config::broker::known;
 use klamm_config::dynamic::is_read_at_startup;
 use klamm_config::key::{ConfigKey, Scope};
 use klamm_security::acl::Operation;
@@ -147,8 +148,8 @@ impl BrokerEdit<'_> {
             let nodes = some(overriding_nodes, 10);
             change.add_note(format!("Node {nodes} has a value of its own, which takes precedence."));
         }
-        if can_lock_out(name) {
-            change.add_note("A wrong value can lock out clients.".to_owned());
+        if let Some(loss) = lockout::of_setting(name) {
+            change.add_loss(loss);
         }
         Ok(change)
     }

@@ -7,7 +7,9 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
 
-use super::{Version, compatibility, diff, diff_markup, permission_target, served, versions};
+use super::{
+    Version, built_in, compatibility, diff, diff_markup, permission_target, served, subjects_of, versions,
+};
 use crate::confirmation::{self, Change, Target, preview_field};
 use crate::error::{Error, Result};
 use crate::form::{Form, pairs, subject_path, url};
@@ -20,6 +22,7 @@ use klamm_registry_client::{Client, Definition, Format, Reference};
 use klamm_security::acl::Operation;
 
 const REASONS_SHOWN: usize = 10;
+const DELETED_SHOWN: usize = 20;
 /// Value of `level` that makes a subject follow the registry's default.
 const INHERITED: &str = "default";
 
@@ -201,6 +204,37 @@ fn version_list(versions: &[i32]) -> String {
     if versions.is_empty() { "none".to_owned() } else { some(versions.iter().rev(), 20) }
 }
 
+/// The given version or the latest one. Only a permanent deletion finds a soft-deleted one.
+async fn find_deletable(
+    registry: &Client,
+    name: &str,
+    version: Option<i32>,
+    is_permanent: bool,
+) -> Result<Version> {
+    let wanted = version.map_or("latest".to_owned(), |version| version.to_string());
+    let absent = match Version::get(registry, name, &wanted).await {
+        Err(error) if is_permanent && error.status == StatusCode::NOT_FOUND => error,
+        result => return result,
+    };
+
+    let all = versions(registry, name, true).await?;
+    let number = version.or(all.last().copied()).ok_or(absent)?.to_string();
+    Ok(registry.get(&["subjects", name, "versions", &number], &[("deleted", "true")]).await?)
+}
+
+async fn live_versions(registry: &Client, subject: &str) -> Result<Vec<i32>> {
+    match versions(registry, subject, false).await {
+        Err(error) if error.status == StatusCode::NOT_FOUND => Ok(Vec::new()),
+        result => result,
+    }
+}
+
+async fn soft_deleted_versions(registry: &Client, subject: &str, live: &[i32]) -> Result<Vec<i32>> {
+    let mut deleted = versions(registry, subject, true).await?;
+    deleted.retain(|number| live.binary_search(number).is_err());
+    Ok(deleted)
+}
+
 pub(crate) async fn delete(visit: &Visit, name: &str) -> Result<Response> {
     let form = &visit.form;
     confirmation::only(form, &["version", "permanent"])?;
@@ -210,30 +244,34 @@ pub(crate) async fn delete(visit: &Visit, name: &str) -> Result<Response> {
     let version: Option<i32> = form.number("version")?;
 
     // The name may be an alias of the subject that loses its schemas.
-    let wanted = version.map_or("latest".to_owned(), |version| version.to_string());
-    let found = Version::get(&registry, name, &wanted).await?;
+    let found = find_deletable(&registry, name, version, is_permanent).await?;
     let subject = found.subject.as_str();
     let version = version.map(|_| found.version);
 
-    let old = versions(&registry, subject, false).await?;
+    let old = live_versions(&registry, subject).await?;
     let mut new = old.clone();
     new.retain(|number| version.is_some_and(|deleted| deleted != *number));
 
+    let has_live = new != old;
+
+    let back = if old.is_empty() { "/schemas".to_owned() } else { subject_path(subject) };
     let title = if version.is_some() { "Delete version" } else { "Delete subject" };
-    let mut change =
-        Change::new(title, Target { kind: "subject", name: subject.to_owned(), path: subject_path(subject) });
+    let mut change = Change::new(title, Target { kind: "subject", name: subject.to_owned(), path: back });
     change.needs(visit, Operation::Delete, permission_target(subject));
     change.depends_on(&found.id.to_string());
     change.add("Versions", &version_list(&old), &version_list(&new));
-    change.add_loss("Producers can no longer look up the deleted schemas in this subject.".to_owned());
+    if has_live {
+        change.add_loss("Producers can no longer look up the deleted schemas in this subject.".to_owned());
+    }
     if !is_permanent {
         change.add_note("This is a soft deletion: existing records can still be decoded.".to_owned());
     } else {
-        change.add_loss("Records that were written with them can no longer be decoded, unless another subject has the same schema.".to_owned());
-        let mut hidden = versions(&registry, subject, true).await?;
-        hidden.retain(|number| old.binary_search(number).is_err());
-        if version.is_none() && !hidden.is_empty() {
-            change.add("Soft-deleted versions", &version_list(&hidden), "none");
+        change.add_loss("Records that were written with the deleted schemas can no longer be decoded, unless another subject has the same schema.".to_owned());
+        let hidden = soft_deleted_versions(&registry, subject, &old).await?;
+        let mut kept = hidden.clone();
+        kept.retain(|number| version.is_some_and(|deleted| deleted != *number));
+        if kept != hidden {
+            change.add("Soft-deleted versions", &version_list(&hidden), &version_list(&kept));
         }
     }
     if let Some(response) = change.review(visit)? {
@@ -245,10 +283,13 @@ pub(crate) async fn delete(visit: &Visit, name: &str) -> Result<Response> {
     if let Some(number) = &number {
         path.extend(["versions", number]);
     }
-    registry.delete::<IgnoredAny>(&path, &[]).await?;
+    if has_live {
+        registry.delete::<IgnoredAny>(&path, &[]).await?;
+    }
     if is_permanent {
         let purged = registry.delete::<IgnoredAny>(&path, &[("permanent", "true")]).await;
-        purged.map_err(|error| error.map(|text| format!("Only the soft deletion has succeeded: {text}")))?;
+        let progress = if has_live { "Only the soft deletion has succeeded: " } else { "" };
+        purged.map_err(|error| error.map(|text| format!("{progress}{text}")))?;
     }
 
     let next = if new.is_empty() { "/schemas".to_owned() } else { subject_path(subject) };
@@ -382,6 +423,59 @@ pub(super) fn deletion_card(visit: &Visit, subject: &str, version: i32) -> Marku
         }
     };
     ui::card("Delete", &form)
+}
+
+/// The form that leads to the permanent deletion of a soft-deleted subject or version.
+fn purge_form(subject: &str, version: Option<i32>) -> Markup {
+    let what = version.map_or_else(|| clipped(subject, 300), |number| format!("version {number}"));
+    html! {
+        form method="post" action={ (subject_path(subject)) "/delete" } {
+            (preview_field())
+            (ui::hidden("permanent", "true"))
+            @if let Some(number) = version { (ui::hidden("version", &number.to_string())) }
+            button.small { "Delete " (what) " permanently…" }
+        }
+    }
+}
+
+fn purge_card(title: &str, forms: &[Markup]) -> Markup {
+    if forms.is_empty() {
+        return html! {};
+    }
+
+    let body = html! {
+        div.body {
+            @for form in forms.iter().take(DELETED_SHOWN) { (form) }
+            @if forms.len() > DELETED_SHOWN { p.muted { "And " (forms.len() - DELETED_SHOWN) " more." } }
+        }
+    };
+    ui::card(title, &body)
+}
+
+pub(super) async fn deleted_subjects_card(visit: &Visit) -> Markup {
+    let Some(registry) = built_in(visit).filter(|_| !visit.wants_json) else { return html! {} };
+    let deleted = visit.or_warn("the soft-deleted subjects", subjects_of(&registry, true).await);
+
+    let mut forms = Vec::new();
+    for subject in deleted.unwrap_or_default() {
+        if ui::passes_filter(visit, &[&subject]) && offers(visit, Operation::Delete, &subject) {
+            forms.push(purge_form(&subject, None));
+        }
+    }
+    purge_card("Soft-deleted subjects", &forms)
+}
+
+pub(super) async fn deleted_versions_card(visit: &Visit, subject: &str, live: &[i32]) -> Markup {
+    let is_offered = !visit.wants_json && offers(visit, Operation::Delete, subject);
+    let Some(registry) = built_in(visit).filter(|_| is_offered) else { return html! {} };
+    let deleted =
+        visit.or_warn("the soft-deleted versions", soft_deleted_versions(&registry, subject, live).await);
+
+    let mut forms = Vec::new();
+    for version in deleted.unwrap_or_default() {
+        forms.push(purge_form(subject, Some(version)));
+    }
+    purge_card("Soft-deleted versions", &forms)
 }
 
 #[cfg(test)]

@@ -55,12 +55,18 @@ fn permission_target(subject: &str) -> (ResourceType, &str) {
 /// The subjects of all contexts that the user may see.
 pub(super) async fn subjects(visit: &Visit) -> Result<Vec<String>> {
     let Some(registry) = built_in(visit) else { return Ok(Vec::new()) };
+    subjects_of(&registry, false).await
+}
+
+/// The live subjects, or the soft-deleted ones.
+async fn subjects_of(registry: &Client, are_deleted: bool) -> Result<Vec<String>> {
+    let deleted_only = if are_deleted { "true" } else { "false" };
     let mut subjects: Vec<String> = Vec::new();
     // The registry limits the size of a response.
     loop {
-        let page: Vec<String> = registry
-            .get(&["subjects"], &[("subjectPrefix", ":*:"), ("offset", &subjects.len().to_string())])
-            .await?;
+        let offset = subjects.len().to_string();
+        let query = [("subjectPrefix", ":*:"), ("deletedOnly", deleted_only), ("offset", offset.as_str())];
+        let page: Vec<String> = registry.get(&["subjects"], &query).await?;
         if page.is_empty() {
             return Ok(subjects);
         }
@@ -213,6 +219,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Response> {
 
     let list = List { subjects, default_compatibility, paging };
     let is_served = served(visit).is_some();
+    let deleted = change::deleted_subjects_card(visit).await;
     Ok(visit.page(Section::Schemas, "Schemas", &list, || {
         let rows = html! {
             @for one in &list.subjects {
@@ -242,6 +249,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Response> {
                 }
             }
             (change::compatibility_card(visit, "", list.default_compatibility.as_deref()))
+            (deleted)
         }
     }))
 }
@@ -314,7 +322,8 @@ pub(crate) async fn subject(visit: &Visit, subject: &str) -> Result<Response> {
     let compatibility = visible_compatibility(visit, &registry, subject).await;
     let page =
         Page { subject: subject.to_owned(), versions, compatibility, shown, compared_with, diff: changes };
-    Ok(visit.page(Section::Schemas, subject, &page, || render(visit, &page)))
+    let deleted = change::deleted_versions_card(visit, subject, &page.versions).await;
+    Ok(visit.page(Section::Schemas, subject, &page, || html! { (render(visit, &page)) (deleted) }))
 }
 
 fn render(visit: &Visit, page: &Page) -> Markup {

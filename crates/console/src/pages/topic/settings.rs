@@ -113,6 +113,7 @@ async fn defaults(visit: &Visit, key: &str) -> Result<Defaults> {
 async fn effect_of(visit: &Visit, topic: &str, edit: &Edit<'_>) -> Result<Change> {
     let name = edit.name;
     let mut change = Change::new(edit.title(), target(topic));
+    change.exempt_scripts();
 
     let Some(described) = describe(visit, topic).await? else {
         change.add(name, "unknown", &value_text(name, edit.value));

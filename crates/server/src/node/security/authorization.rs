@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use super::access::Access;
 use crate::node::BrokerHandles;
 use klamm_security::acl::{CLUSTER, Operation, ResourceType};
-use klamm_security::authorizer::{Acls, Requester, Rule};
+use klamm_security::authorizer::{Authorizer, Requester, Rule};
 use klamm_security::denials::{Action, Circumstances};
 use klamm_security::principal::Principal;
 
@@ -33,14 +33,8 @@ impl Access {
         self.authorizer.decide(broker.metadata.image().security.acls(), requester, operation, resource)
     }
 
-    /// True if these ACLs, in place of the node's, would allow the operation on the cluster.
-    pub(crate) fn allows_on_cluster(
-        &self,
-        acls: &Acls,
-        requester: Requester<'_>,
-        operation: Operation,
-    ) -> bool {
-        self.authorizer.decide(acls, requester, operation, (ResourceType::Cluster, CLUSTER)).allows()
+    pub(crate) fn authorizer(&self) -> &Authorizer {
+        &self.authorizer
     }
 
     /// Counts and logs a denial, unless it only means that the ACLs are not loaded.
