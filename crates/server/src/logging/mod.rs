@@ -158,6 +158,14 @@ impl Configured {
         configured
     }
 
+    /// True if a directive sets the global level, or names klamm or a logger of Kafka.
+    fn concerns_klamm(&self) -> bool {
+        let mut names = self.levels.keys().chain(&self.span_directives);
+        names.any(|name| {
+            name == ROOT || name == "kafka" || name.starts_with("kafka.") || name.starts_with("klamm")
+        })
+    }
+
     /// Level of a logger: its own, or that of its closest parent.
     fn level(&self, logger: &str) -> Level {
         let own = self.levels.get(logger).copied();
@@ -206,10 +214,14 @@ impl fmt::Debug for LogLevels {
 }
 
 impl LogLevels {
-    /// Creates the levels from `RUST_LOG`, or the default ones if it is missing or invalid.
+    /// Creates the levels from `RUST_LOG`, or the default ones if it is missing or invalid. If it names only other
+    /// programs' targets, it adds to the default ones.
     pub fn from_environment(rust_log: Option<&str>) -> Self {
         let valid = rust_log.filter(|text| !text.trim().is_empty() && EnvFilter::try_new(text).is_ok());
-        let configured = Configured::parse(valid.unwrap_or(DEFAULT_FILTER));
+        let mut configured = Configured::parse(valid.unwrap_or_default());
+        if !configured.concerns_klamm() {
+            configured = Configured::parse(&format!("{DEFAULT_FILTER},{}", valid.unwrap_or_default()));
+        }
         Self { configured: Arc::new(Mutex::new(configured)), apply: None }
     }
 
@@ -387,6 +399,19 @@ mod tests {
             assert_eq!(default, "warn,klamm=info", "{text}");
         }
         assert_eq!(LogLevels::from_environment(Some("klamm=info")).loggers()["root"], "OFF");
+    }
+
+    #[test]
+    fn directives_for_another_program_keep_the_default_levels() {
+        for (rust_log, expected) in [
+            ("myapp=debug", "warn,klamm=info,myapp=debug"),
+            ("kafka_app", "warn,kafka_app=trace,klamm=info"),
+            ("myapp=debug,error", "error,myapp=debug"),
+            ("myapp=debug,klamm::net=warn", "off,klamm::net=warn,myapp=debug"),
+            ("kafka.request.logger=debug", "off,kafka.request.logger=debug"),
+        ] {
+            assert_eq!(LogLevels::from_environment(Some(rust_log)).configured.lock().directives(), expected);
+        }
     }
 
     #[test]
