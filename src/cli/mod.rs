@@ -113,6 +113,7 @@ pub(crate) struct Resolved {
     pub factors: ReplicationFactors,
     /// Variables that configure the broker, although they may be meant for another program.
     pub applied_variables: Vec<String>,
+    sources: Sources,
 }
 
 impl Arguments {
@@ -143,7 +144,7 @@ impl Arguments {
         for warning in &mut settings.warnings {
             *warning = sources.name_in_warning(warning);
         }
-        Ok(Resolved { settings, directories, factors, applied_variables })
+        Ok(Resolved { settings, directories, factors, applied_variables, sources })
     }
 
     /// Adds the broker's variables and the options to the keys and warnings of the file.

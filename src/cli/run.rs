@@ -53,7 +53,8 @@ pub fn main(commit: Option<&str>) -> ! {
 fn run_command(line: CommandLine) -> Result<(), Box<dyn Error>> {
     let CommandLine { options, environment, warnings } = line;
     let options = options.with_environment(&environment)?;
-    let Resolved { mut settings, directories, factors, applied_variables } = options.resolve(&environment)?;
+    let Resolved { mut settings, directories, factors, applied_variables, sources } =
+        options.resolve(&environment)?;
     let levels = logging::install_subscriber(
         settings.log_format == LogFormat::Json,
         environment.text("RUST_LOG")?,
@@ -70,7 +71,7 @@ fn run_command(line: CommandLine) -> Result<(), Box<dyn Error>> {
     ) {
         directories.prepare(&mut settings, &environment, &CancellationToken::new())?;
     }
-    match &options.command {
+    let outcome = match &options.command {
         Some(Action::ExportMetadata { to }) => export_metadata(&settings, to),
         Some(Action::Format(how)) => format(&settings, how),
         Some(Action::Recover { accept_data_loss }) => recover(&settings, *accept_data_loss),
@@ -113,7 +114,8 @@ fn run_command(line: CommandLine) -> Result<(), Box<dyn Error>> {
             }
             serve(&options, &environment, settings, &directories, &factors, levels, container)
         }
-    }
+    };
+    outcome.map_err(|error| sources.name_in_failure(&error.to_string(), &environment).into())
 }
 
 pub(super) fn block_on<T, E: Into<Box<dyn Error>>>(

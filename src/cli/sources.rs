@@ -99,6 +99,21 @@ impl Sources {
         ConfigError(self.with_variables(&error.0, &names))
     }
 
+    /// Names the variables in an error of the start, which knows only the path of a store or the id of the cluster.
+    pub fn name_in_failure(&self, message: &str, environment: &Environment) -> String {
+        let mut keys = Vec::new();
+        for (key, source) in &self.0 {
+            let path = source.value.trim();
+            if key.ends_with(".location") && !path.is_empty() && message.contains(&format!("{path}:")) {
+                keys.push(key.as_str());
+            }
+        }
+
+        let [general, ..] = CLUSTER_ID_VARIABLES;
+        let variable = environment.first_set(&CLUSTER_ID_VARIABLES).unwrap_or(general);
+        self.with_variables(&message.replace(&format!(" {general}"), &format!(" {variable}")), &keys)
+    }
+
     /// Adds the variables of the keys that a warning calls unknown or without effect.
     pub fn name_in_warning(&self, warning: &str) -> String {
         self.with_variables(warning, &key_warnings::subjects(warning))
@@ -222,6 +237,23 @@ mod tests {
         ] {
             let error = error(&[], &[(variable, value)]);
             assert!(error.contains(variable) && !error.contains("--topic"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_failed_start_names_the_variable() {
+        let variables = [("KAFKA_CLUSTER_ID", "lkc-1"), ("KAFKA_SSL_TRUSTSTORE_LOCATION", "/missing")];
+        let environment: Environment = variables.into_iter().collect();
+        let sources = Sources::new(&Arguments::try_parse_from(["klamm"]).unwrap(), &environment).unwrap();
+        for (message, expected) in [
+            ("set CLUSTER_ID to the former", "set KAFKA_CLUSTER_ID to the former"),
+            (
+                "cannot read /missing: gone",
+                "cannot read /missing: gone (set by KAFKA_SSL_TRUSTSTORE_LOCATION)",
+            ),
+            ("cannot read /other: gone", "cannot read /other: gone"),
+        ] {
+            assert_eq!(sources.name_in_failure(message, &environment), expected);
         }
     }
 
