@@ -4,6 +4,7 @@ use crate::image::{ConfigValues, Delta, Image, ResourceType};
 use klamm_base::types::{is_internal_topic, kafka_id};
 use klamm_base::{info, info_if};
 use klamm_config::broker::known;
+use klamm_config::dynamic::is_state;
 use klamm_config::key::ConfigKey;
 
 pub(super) fn log(old: &Image, new: &Image, delta: &Delta) {
@@ -39,17 +40,17 @@ pub(super) fn log(old: &Image, new: &Image, delta: &Delta) {
     }
 }
 
-/// Names each key that differs, with its new value unless that may be a secret.
+/// Names each key that differs, with its new value unless that may be a secret. klamm's own bookkeeping is left out.
 fn describe(kind: ResourceType, before: &ConfigValues, after: &ConfigValues) -> Vec<String> {
     let mut changes = Vec::new();
     for (key, value) in after {
-        if before.get(key) == Some(value) {
+        if before.get(key) == Some(value) || is_state(key) {
             continue;
         }
         let is_secret = kind == ResourceType::Broker && known(key).is_none_or(ConfigKey::is_sensitive);
         changes.push(if is_secret { format!("{key} set") } else { format!("{key}={value}") });
     }
-    for key in before.keys().filter(|key| !after.contains_key(*key)) {
+    for key in before.keys().filter(|key| !after.contains_key(*key) && !is_state(key)) {
         changes.push(format!("{key} removed"));
     }
     changes
@@ -71,6 +72,13 @@ mod tests {
             describe(ResourceType::Topic, &before, &after),
             ["retention.ms=2", "cleanup.policy removed"]
         );
+    }
+
+    #[test]
+    fn internal_keys_are_left_out() {
+        let before = values(&[("klamm.granted.1.a", "")]);
+        let after = values(&[("klamm.granted.1.b", ""), ("log.retention.ms", "2")]);
+        assert_eq!(describe(ResourceType::Broker, &before, &after), ["log.retention.ms=2"]);
     }
 
     #[test]
