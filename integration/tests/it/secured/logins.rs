@@ -252,9 +252,10 @@ fn probes_and_garbage_do_not_hide_a_wrong_password() {
     let user = format!("bob\nFORGED \u{1b}[0m{}", "x".repeat(100_000));
     let mut connection = Connection::open(broker.bootstrap()).expect("a connection");
     assert_eq!(log_in(&mut connection, &user, "wrong").expect("a response"), 58);
-    let log =
-        until("the log line", PATIENCE, || Some(broker.stderr()).filter(|log| log.contains("PLAIN as bob")));
-    assert!(!log.contains("\nFORGED") && !log.contains('\u{1b}') && log.len() < 20_000, "{log}");
+    let log = until("the log line", PATIENCE, || {
+        Some(broker.stderr()).filter(|log| log.contains("PLAIN: unknown user"))
+    });
+    assert!(!log.contains("FORGED") && !log.contains('\u{1b}') && log.len() < 20_000, "{log}");
 }
 
 #[test]

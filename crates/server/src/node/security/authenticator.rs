@@ -99,10 +99,12 @@ struct StepOutput {
 impl StepInput {
     fn run(&self, authentication: &mut Authentication, thread: Thread) -> StepOutput {
         let users = Users::new(&self.listener, &self.image.security, &self.cluster_id, thread);
+        let mechanism = authentication.mechanism();
         let nonce = uuid::Uuid::new_v4().simple().to_string();
         let result = contain(|| authentication.step(&self.token, &nonce, self.now_ms, &users));
+        let result = result.unwrap_or_else(|| Err(unreadable()));
         StepOutput {
-            result: result.unwrap_or_else(|| Err(unreadable())),
+            result: result.map_err(|refusal| users.without_unknown_name(mechanism, refusal)),
             needs_pool: users.needs_pool.get(),
             used_metadata: users.used_metadata.get(),
         }

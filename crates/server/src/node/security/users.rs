@@ -15,9 +15,9 @@ use super::login_pool::{Claim, yielder};
 use klamm_metadata::image::SecurityImage;
 use klamm_security::are_equal;
 use klamm_security::kerberos::acceptor::Service;
-use klamm_security::principal::Principal;
+use klamm_security::principal::{NODE_USER, Principal};
 use klamm_security::sasl::scram::{self, Credential, Hash, ITERATIONS_MIN};
-use klamm_security::sasl::{Credentials, Login};
+use klamm_security::sasl::{Credentials, Login, Mechanism, Refusal};
 
 /// Hash functions of the SCRAM credentials against which PLAIN checks a password, by preference.
 const HASHES: [Hash; 2] = [Hash::Sha256, Hash::Sha512];
@@ -58,6 +58,22 @@ impl<'a> Users<'a> {
             needs_pool: Cell::new(None),
             used_metadata: Cell::new(false),
         }
+    }
+
+    /// Removes a typed name that belongs to no user, as it may be a password in the wrong field.
+    pub(super) fn without_unknown_name(&self, mechanism: Mechanism, refusal: Refusal) -> Refusal {
+        let is_typed = matches!(mechanism, Mechanism::Plain | Mechanism::Scram(_));
+        if is_typed && refusal.user.as_deref().is_some_and(|user| !user.is_empty() && !self.exists(user)) {
+            return Refusal { user: None, reason: "unknown user".into(), ..refusal };
+        }
+        refusal
+    }
+
+    fn exists(&self, user: &str) -> bool {
+        user == NODE_USER
+            || self.listener.passwords.contains_key(user)
+            || self.stored.credentials_of(user).next().is_some()
+            || self.stored.token(user).is_some()
     }
 
     /// Runs a check of the client that presented `name`, if this is the pool.
@@ -163,6 +179,23 @@ mod tests {
             assert_eq!(inline.has_password(user, password), is_right && !needs_pool, "{user}:{password}");
             assert_eq!(inline.needs_pool.get().is_some(), needs_pool, "{user}:{password}");
             assert_eq!(users(Thread::Pool).has_password(user, password), is_right, "{user}:{password}");
+        }
+    }
+
+    #[test]
+    fn a_refusal_names_only_a_user_that_exists() {
+        let (listener, image) = known();
+        let users = Users::new(&listener, &image.security, "cluster", Thread::Request);
+        for mechanism in [Mechanism::Plain, Mechanism::Scram(Hash::Sha256)] {
+            for (user, is_named) in
+                [("alice", true), ("carol", true), (NODE_USER, true), ("alice-secret", false)]
+            {
+                let refusal =
+                    Refusal { user: Some(user.to_owned()), message: Some("told"), reason: "wrong".into() };
+                let refusal = users.without_unknown_name(mechanism, refusal);
+                assert_eq!(refusal.user.as_deref(), is_named.then_some(user));
+                assert_eq!(refusal.message, Some("told"), "the client must not learn which users exist");
+            }
         }
     }
 
