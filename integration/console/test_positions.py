@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from contextlib import ExitStack, closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, ShareConsumer, TopicPartition
@@ -61,6 +61,8 @@ class Application:
     starts: list[int]
     # The offset in partition 0 on which it fails.
     fails_at: int | None = None
+    # As librdkafka does with a backlog, it stays in partition 0 while the other one waits.
+    drains_one: bool = False
     received: dict[int, list[int]] = field(default_factory=lambda: {index: [] for index in range(PARTITIONS)})
 
     def poll(self) -> None:
@@ -75,6 +77,8 @@ class Application:
             until(lambda queue=queue, last=last: self.poll() or last in queue)
             if partition == 0 and self.fails_at is not None:
                 queue = [offset for offset in queue if offset < self.fails_at]
+            if partition > 0 and self.drains_one:
+                continue
             if done := queue[:limit]:
                 self.consumer.commit(offsets=[TopicPartition("orders", partition, done[-1] + 1)], asynchronous=False)
                 if limit:
@@ -121,6 +125,7 @@ def test_healthy_slow_failing_and_absent_consumers(protocol):
         applications = {
             "healthy": start("healthy"),
             "slow": start("slow"),
+            "draining": replace(start("draining"), drains_one=True),
             "latest": start("latest", reset="latest"),
             "failing": start("failing", fails_at=7),
             "failing-first": start("failing-first", fails_at=0),
@@ -146,7 +151,7 @@ def test_healthy_slow_failing_and_absent_consumers(protocol):
             lags = {}
             for group, application in [*applications.items(), ("absent", Application(absent, [0] * PARTITIONS))]:
                 if group != "absent" and last_offsets[0] >= application.starts[0]:
-                    application.process(last_offsets, 1 if group == "slow" else None)
+                    application.process(last_offsets, 1 if group in ("slow", "draining") else None)
                 partitions = [TopicPartition("orders", partition) for partition in range(PARTITIONS)]
                 commits = application.consumer.committed(partitions, TIMEOUT)
                 lags[group] = 0

@@ -40,6 +40,11 @@ impl ConnectionFetches {
         self.starts.insert(partition, Start { offset, at_ms: now_ms });
     }
 
+    /// Makes the next fetch from this partition a first one, as the consumer has to choose a new offset.
+    pub fn forget(&mut self, partition: TopicIdPartition) {
+        self.starts.remove(&partition);
+    }
+
     /// Appends the fetches if they are of one of these readers.
     pub fn report(&self, readers: &BTreeSet<ReaderId>, now_ms: MonotonicMs, fetches: &mut Vec<FirstFetch>) {
         if !readers.contains(&self.reader) {
@@ -92,6 +97,17 @@ impl ClosedFetches {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_fetch_after_a_reset_is_a_first_one() {
+        let mut connection = ConnectionFetches::new(ReaderId::of("app", "10.0.0.1"));
+        let partition = TopicIdPartition { topic_id: Default::default(), partition: 0 };
+        connection.add(partition, 3, MonotonicMs::new(0));
+        assert!(!connection.wants(partition));
+
+        connection.forget(partition);
+        assert!(connection.wants(partition));
+    }
 
     #[test]
     fn closed_connections_are_forgotten_by_age_and_by_number() {

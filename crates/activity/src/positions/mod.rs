@@ -4,11 +4,12 @@
 //! three steps, and does the IO between them:
 //!
 //! 1. [`Table::observe`] takes the commits, the assignment and the ranges of the logs.
-//! 2. [`Table::take_first_fetches`] tells where the members began in the partitions without a commit.
+//! 2. [`Table::take_first_fetches`] tells where the members began in the partitions without a usable commit.
 //! 3. [`Table::take_search`] tells which record is next, so that markers, aborted records and gaps before it do not count.
 
 mod origin;
 mod position;
+mod restarts;
 #[cfg(test)]
 mod tests;
 mod view;
@@ -20,7 +21,7 @@ use crate::{NextRecord, RecordPlace};
 use klamm_base::clock::MonotonicMs;
 use klamm_base::types::{Offset, TimestampMs, TopicIdPartition};
 pub use origin::{FirstFetch, Owner, ReaderId, StartRule};
-use position::Position;
+use position::{GroupFacts, Position, Work};
 pub use view::{GroupLag, PartitionLag, TopicLag};
 
 /// Wait after which a group is a problem of the cluster: twice the default of `max.poll.interval.ms`.
@@ -29,6 +30,9 @@ pub const STUCK_PROBLEM_MS: i64 = 600_000;
 pub const STUCK_SUSPICION_MS: i64 = 60_000;
 /// Time for which the rows of a group are shown after their last update.
 pub const ROWS_AGE_MAX_MS: i64 = 300_000;
+
+/// Prefix of the group that a console consumer makes up, in Apache Kafka and in klamm. A number follows.
+const CONSOLE_GROUP_PREFIX: &str = "console-consumer-";
 
 /// Readings of the clock that dates the records.
 #[derive(Clone, Copy, Debug)]
@@ -83,7 +87,16 @@ pub struct Observation {
 pub struct GroupObservation {
     pub group_id: Arc<str>,
     pub members: usize,
+    /// Changes when members join or leave.
+    pub epoch: i32,
     pub partitions: Vec<Observation>,
+}
+
+impl GroupObservation {
+    /// Such a group does not commit, so nothing tells how far it has read.
+    fn is_of_console_consumer(&self) -> bool {
+        self.group_id.strip_prefix(CONSOLE_GROUP_PREFIX).is_some_and(|number| number.parse::<u32>().is_ok())
+    }
 }
 
 /// Row whose position depends on where its member began to read.
@@ -127,6 +140,26 @@ struct GroupRows {
     positions: BTreeMap<TopicIdPartition, Position>,
 }
 
+/// `None` stands for members that are gone.
+type WorkByMember = BTreeMap<Option<Arc<str>>, Work>;
+
+impl GroupRows {
+    /// Tells each row what its member has achieved in other partitions.
+    fn excuse_waits(&mut self, observations: &[Observation], work: &WorkByMember, now: Now) {
+        for observation in observations {
+            if let Some(work) = work.get(&member_of(observation))
+                && let Some(position) = self.positions.get_mut(&observation.partition)
+            {
+                position.excuse(work, now);
+            }
+        }
+    }
+}
+
+fn member_of(observation: &Observation) -> Option<Arc<str>> {
+    observation.owner.as_ref().map(|owner| Arc::clone(&owner.member_id))
+}
+
 #[derive(Debug, Default)]
 pub struct Table {
     groups: BTreeMap<Arc<str>, GroupRows>,
@@ -146,7 +179,11 @@ impl Table {
     }
 
     /// Replaces the rows of a group. Those that remain keep their history.
-    pub fn observe(&mut self, update: UpdateNumber, group: GroupObservation, now: Now) {
+    pub fn observe(&mut self, update: UpdateNumber, mut group: GroupObservation, now: Now) {
+        if group.is_of_console_consumer() {
+            group.partitions.retain(|one| one.commit.is_some());
+        }
+
         let rows = self.groups.entry(group.group_id).or_insert_with(|| GroupRows {
             update,
             observed_ms: self.surveyed_ms.unwrap_or(MonotonicMs::MIN),
@@ -157,13 +194,23 @@ impl Table {
             return;
         }
 
-        for observation in group.partitions {
+        let facts = GroupFacts {
+            update,
+            previous_ms: rows.observed_ms,
+            epoch: group.epoch,
+            has_assignment: group.partitions.iter().any(|one| one.owner.is_some()),
+        };
+        let mut work = WorkByMember::new();
+        for observation in &group.partitions {
             let position = rows
                 .positions
                 .entry(observation.partition)
                 .or_insert_with(|| Position::new(Arc::clone(&observation.topic)));
-            position.observe(&observation, update, rows.observed_ms, now);
+            if let Some(advance) = position.observe(observation, facts, now) {
+                work.entry(member_of(observation)).or_default().add(&observation.topic, advance);
+            }
         }
+        rows.excuse_waits(&group.partitions, &work, now);
         rows.positions.retain(|_, position| position.outlives(update, now));
 
         rows.update = update;

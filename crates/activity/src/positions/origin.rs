@@ -1,7 +1,8 @@
-//! Where a group stands in a partition in which it has not committed.
+//! Where a group stands in a partition in which it has not committed, or whose commit is before the log.
 //!
 //! That depends on the consumer's `auto.offset.reset`, which no request contains. But the partition's leader has seen the
 //! offset of the consumer's first fetch. A fetch names no group, so it is matched to a member by client id, host and time.
+//! Where that leaves doubt, the lag is unknown.
 
 use std::sync::Arc;
 
@@ -49,6 +50,8 @@ pub struct FirstFetch {
 pub struct Owner {
     pub member_id: Arc<str>,
     pub start_rule: StartRule,
+    /// True if it joined under an earlier coordinator, so that its first fetch may have gone to a node that is gone.
+    pub is_inherited: bool,
 }
 
 /// Where a member begins without a commit.
@@ -67,12 +70,16 @@ struct Inquiry {
     /// The partition was assigned between these times.
     earliest_ms: MonotonicMs,
     latest_ms: MonotonicMs,
+    is_inherited: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Origin {
-    /// Until a fetch tells better, the end of the log when the assignment was first seen.
+    /// The member began at this offset or before. Until a fetch tells better, it is the end of the log when the assignment
+    /// was first seen.
     pub(super) offset: Option<Offset>,
+    /// The member began at this offset or later.
+    lowest: Option<Offset>,
     member_id: Option<Arc<str>>,
     inquiry: Option<Inquiry>,
 }
@@ -89,16 +96,28 @@ impl Origin {
         let end = log.map(|log| log.end);
         match owner.start_rule {
             StartRule::LogStart => self.offset = Some(0),
-            StartRule::LogEnd => self.offset = end.or(self.offset),
+            StartRule::LogEnd => {
+                self.offset = end.or(self.offset);
+                self.lowest = self.offset;
+            }
             StartRule::FirstFetchOf(reader) => {
                 self.offset = self.offset.or(end);
                 if self.member_id.as_ref() != Some(&owner.member_id) {
                     self.member_id = Some(Arc::clone(&owner.member_id));
-                    let earliest_ms = previous_ms + -UPDATE_DELAY_MS;
-                    self.inquiry = Some(Inquiry { reader, earliest_ms, latest_ms: now.monotonic_ms });
+                    self.inquiry = Some(Inquiry {
+                        reader,
+                        earliest_ms: previous_ms + -UPDATE_DELAY_MS,
+                        latest_ms: now.monotonic_ms,
+                        is_inherited: owner.is_inherited,
+                    });
                 }
             }
         }
+    }
+
+    /// False if the log has records that the member may or may not have skipped.
+    pub(super) fn is_exact(&self, log: LogRange) -> bool {
+        self.offset <= self.lowest.max(Some(log.start))
     }
 
     pub(super) fn wanted_reader(&self) -> Option<ReaderId> {
@@ -114,12 +133,21 @@ impl Origin {
         let first_ms = fetches.iter().map(time_of).filter(|at_ms| *at_ms >= inquiry.earliest_ms).min();
         let window = match first_ms {
             Some(first_ms) => inquiry.earliest_ms..=first_ms.max(inquiry.latest_ms) + MATCH_WINDOW_MS,
-            // The member may have had the partition before this node became its coordinator.
+            // The member may be older than the table, or have kept the connection of a predecessor.
             None => MonotonicMs::MIN..=inquiry.latest_ms + INQUIRY_MS,
         };
 
         let matching = fetches.iter().filter(|fetch| window.contains(&time_of(fetch)));
-        self.offset = matching.map(|fetch| fetch.offset).max().or(self.offset);
+        let offsets: Vec<Offset> = matching.map(|fetch| fetch.offset).collect();
+        let highest = offsets.iter().copied().max();
+        if first_ms.is_some() && !inquiry.is_inherited {
+            self.offset = highest;
+            self.lowest = offsets.iter().copied().min();
+        } else if self.lowest.is_none() {
+            // Such a fetch may continue an earlier one, after records that were received but not processed.
+            self.offset = highest.or(self.offset);
+        }
+
         if now.monotonic_ms > *window.end() {
             self.inquiry = None;
         }

@@ -1,8 +1,10 @@
 //! One row of the table: a group in a partition.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::origin::{FirstFetch, Origin, ReaderId};
+use super::origin::{FirstFetch, Origin, ReaderId, StartRule};
+use super::restarts::Restarts;
 use super::{Commit, LogRange, Now, Observation, PartitionLag, STUCK_PROBLEM_MS, SearchResult, UpdateNumber};
 use crate::NextRecord;
 use klamm_base::clock::MonotonicMs;
@@ -22,6 +24,43 @@ struct KnownRecord {
     found_ms: MonotonicMs,
 }
 
+/// What an update knows of the whole group.
+#[derive(Clone, Copy)]
+pub(super) struct GroupFacts {
+    pub(super) update: UpdateNumber,
+    /// Time of the group's update before this one.
+    pub(super) previous_ms: MonotonicMs,
+    pub(super) epoch: i32,
+    pub(super) has_assignment: bool,
+}
+
+/// Progress in one partition.
+#[derive(Clone, Copy)]
+pub(super) struct Advance {
+    /// Time since which the committed records had waited; `None` if no update saw them wait.
+    since_ms: Option<MonotonicMs>,
+    is_in_backlog: bool,
+}
+
+/// Progress of one member in one update.
+#[derive(Default)]
+pub(super) struct Work {
+    topics: BTreeSet<Arc<str>>,
+    /// Earliest time of all advances, and of those in a backlog.
+    since_ms: Option<MonotonicMs>,
+    backlog_since_ms: Option<MonotonicMs>,
+}
+
+impl Work {
+    pub(super) fn add(&mut self, topic: &Arc<str>, advance: Advance) {
+        self.topics.insert(Arc::clone(topic));
+        self.since_ms = self.since_ms.into_iter().chain(advance.since_ms).min();
+        if advance.is_in_backlog {
+            self.backlog_since_ms = self.backlog_since_ms.into_iter().chain(advance.since_ms).min();
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Position {
     pub(super) topic: Arc<str>,
@@ -29,9 +68,11 @@ pub(super) struct Position {
     update: UpdateNumber,
     observed_ms: MonotonicMs,
     commit: Option<Commit>,
-    /// Stands in for the commit.
+    /// Stands in for a commit that is missing, or is before the log.
     origin: Origin,
     is_assigned: bool,
+    restarts: Restarts,
+    is_restarting: bool,
     log: Option<LogRange>,
     log_reported_ms: MonotonicMs,
     is_log_current: bool,
@@ -43,8 +84,14 @@ pub(super) struct Position {
     /// The update in which it was last its turn.
     pub(super) search_turn: UpdateNumber,
     /// Sum of the intervals since the last progress in which a member had a record to read. Time without a member does
-    /// not count, so a consumer that starts is not blamed for it, and one that keeps restarting is not excused.
+    /// not count, so a consumer that starts is not blamed for it, unless it keeps restarting.
     waited_ms: i64,
+    /// Time since which the row has been behind without a move.
+    behind_since_ms: Option<MonotonicMs>,
+    /// End of the log at the last progress, or when the row was first seen.
+    end_at_advance: Option<Offset>,
+    /// True if the last progress left records that were there at the one before.
+    is_in_backlog: bool,
 }
 
 impl Position {
@@ -52,32 +99,89 @@ impl Position {
         Self { topic, ..Self::default() }
     }
 
-    /// `previous_ms` is the time of the group's update before this one.
     pub(super) fn observe(
         &mut self,
         observation: &Observation,
-        update: UpdateNumber,
-        previous_ms: MonotonicMs,
+        group: GroupFacts,
         now: Now,
-    ) {
-        if self.waited_ms().is_some() && observation.owner.is_some() && observation.log.is_some() {
+    ) -> Option<Advance> {
+        self.restarts.observe(group.epoch, now.monotonic_ms);
+        // If the group reads other partitions, it has dropped this one on purpose.
+        if observation.owner.is_none() && group.has_assignment {
+            self.restarts.clear();
+        }
+        let is_attended =
+            (self.is_assigned && observation.owner.is_some()) || self.restarts.is_loop(now.monotonic_ms);
+        if is_attended && self.has_waiting_record() && observation.log.is_some() {
             self.waited_ms += now.monotonic_ms - self.observed_ms;
         }
-        self.update = update;
+        self.update = group.update;
         self.observed_ms = now.monotonic_ms;
         self.is_assigned = observation.owner.is_some();
 
         let offset_before = self.offset();
-        self.commit = observation.commit;
-        if self.commit.is_some() {
-            self.origin = Origin::default();
-        } else if let Some(owner) = &observation.owner {
-            self.origin.observe(owner, observation.log, previous_ms, now);
-        }
+        self.take_commit(observation, group.previous_ms, now);
+        let advance = self.advance_from(offset_before, observation.log);
         self.note_move_from(offset_before);
 
         self.take_log(observation.log, now);
         self.settle(now);
+        advance
+    }
+
+    fn take_commit(&mut self, observation: &Observation, previous_ms: MonotonicMs, now: Now) {
+        let is_new = self.commit != observation.commit;
+        self.commit = observation.commit;
+        let Some(commit) = self.commit else {
+            if let Some(owner) = &observation.owner {
+                self.origin.observe(owner, observation.log, previous_ms, now);
+            }
+            return;
+        };
+
+        // A consumer whose commit is before the log chooses where it goes on, as it does without a commit.
+        let is_deleted = observation.log.or(self.log).is_some_and(|log| commit.offset < log.start);
+        let chooser = observation
+            .owner
+            .as_ref()
+            .filter(|owner| is_deleted && matches!(owner.start_rule, StartRule::FirstFetchOf(_)));
+        if is_new || chooser.is_none() {
+            self.origin = Origin::default();
+        }
+        if let Some(owner) = chooser {
+            self.origin.observe(owner, None, previous_ms, now);
+        }
+    }
+
+    /// Describes the progress, if the group has committed some since the last update.
+    fn advance_from(&mut self, offset_before: Option<Offset>, log: Option<LogRange>) -> Option<Advance> {
+        let end = log.or(self.log).map(|log| log.end);
+        self.end_at_advance = self.end_at_advance.or(end);
+        if self.commit.is_none() || self.offset() <= offset_before {
+            return None;
+        }
+
+        // A consumer that keeps up commits all that was there at its previous commit.
+        let was_in_backlog = self.is_in_backlog;
+        self.is_in_backlog = self.offset() < self.end_at_advance;
+        self.end_at_advance = end;
+        Some(Advance { since_ms: self.behind_since_ms, is_in_backlog: was_in_backlog || self.is_in_backlog })
+    }
+
+    /// A member reads one partition after the other. So a record does not wait while the member works through a backlog,
+    /// or on records that have waited as long.
+    pub(super) fn excuse(&mut self, work: &Work, now: Now) {
+        if !self.is_assigned && !work.topics.contains(&self.topic) {
+            // The consumers that come and go may no longer read this topic.
+            self.restarts.clear();
+            self.is_restarting = false;
+        }
+
+        if work.since_ms.is_some() && work.since_ms <= self.behind_since_ms {
+            self.waited_ms = 0;
+        } else if let Some(since_ms) = work.backlog_since_ms {
+            self.waited_ms = (self.waited_ms - (now.monotonic_ms - since_ms)).max(0);
+        }
     }
 
     /// Returns false if the row is to be dropped after this update. A row that the update lacks keeps its wait for a while,
@@ -87,7 +191,8 @@ impl Position {
             return true;
         }
         self.is_assigned = false;
-        self.commit.is_none() && self.waited_ms > 0 && now.monotonic_ms - self.observed_ms < STUCK_PROBLEM_MS
+        self.is_restarting = false;
+        self.commit.is_none() && self.is_behind() && now.monotonic_ms - self.observed_ms < STUCK_PROBLEM_MS
     }
 
     pub(super) fn is_shown(&self) -> bool {
@@ -96,7 +201,15 @@ impl Position {
 
     /// Where the group stands, which may be outside of the log.
     fn offset(&self) -> Option<Offset> {
-        self.commit.map(Commit::position).or(self.origin.offset)
+        let Some(commit) = self.commit else { return self.origin.offset };
+        // Going on at the start of the log is no move.
+        let skipped_to = self.origin.offset.filter(|offset| self.log.is_some_and(|log| *offset > log.start));
+        Some(commit.position()).max(skipped_to)
+    }
+
+    /// False if the group may stand before [`Self::offset`], and have more to read than it seems.
+    fn is_exact(&self) -> bool {
+        self.log.is_some_and(|log| self.origin.is_exact(log))
     }
 
     fn note_move_from(&mut self, offset_before: Option<Offset>) {
@@ -107,6 +220,8 @@ impl Position {
             self.last_age_ms = None;
         }
         self.waited_ms = 0;
+        self.behind_since_ms = None;
+        self.restarts.clear();
         self.forget_searches();
     }
 
@@ -140,10 +255,14 @@ impl Position {
 
         if self.is_behind() {
             self.last_age_ms = self.age_ms(now);
+            self.behind_since_ms = self.behind_since_ms.or(Some(now.monotonic_ms));
         } else {
             self.last_age_ms = None;
             self.waited_ms = 0;
+            self.behind_since_ms = None;
+            self.restarts.clear();
         }
+        self.is_restarting = self.restarts.is_loop(now.monotonic_ms);
     }
 
     fn is_behind(&self) -> bool {
@@ -198,9 +317,12 @@ impl Position {
 
     /// Only a record that was seen counts as waiting: the offsets up to the end may all be markers. Nor does one in an
     /// open transaction, as the consumer may be `read_committed`.
+    fn has_waiting_record(&self) -> bool {
+        self.is_log_current && self.is_behind() && self.record.is_some_and(|record| !record.is_unstable)
+    }
+
     pub(super) fn waited_ms(&self) -> Option<i64> {
-        let has_record = self.is_behind() && self.record.is_some_and(|record| !record.is_unstable);
-        (self.is_assigned && self.is_log_current && has_record).then_some(self.waited_ms)
+        ((self.is_assigned || self.is_restarting) && self.has_waiting_record()).then_some(self.waited_ms)
     }
 
     fn age_ms(&self, now: Now) -> Option<i64> {
@@ -210,7 +332,7 @@ impl Position {
     }
 
     fn lag(&self) -> Option<i64> {
-        let offset = self.offset()?;
+        let offset = self.offset().filter(|_| self.is_exact())?;
         // The offsets with which a share group is done need not be contiguous, so a search cannot shorten its lag.
         let has_holes = self.commit.is_some_and(|commit| commit.done_after > 0);
         Some(self.log?.offsets_from(if has_holes { offset } else { self.next }))
@@ -224,7 +346,7 @@ impl Position {
             next: self.next,
             end: self.log.filter(|_| self.is_log_current).map(|log| log.end),
             lag,
-            age_ms: if self.is_behind() { self.age_ms(now) } else { lag.map(|_| 0) },
+            age_ms: if self.is_behind() { lag.and(self.age_ms(now)) } else { lag.map(|_| 0) },
             waited_ms: self.waited_ms(),
             is_blocked: self.is_behind() && self.record.is_some_and(|record| record.is_unstable),
         }

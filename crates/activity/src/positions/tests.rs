@@ -25,6 +25,9 @@ struct World {
     has_time_to_search: bool,
     commit: Option<Commit>,
     owner: Option<Owner>,
+    epoch: i32,
+    /// Another partition of the group, which is never searched.
+    other: Option<Observation>,
     /// Offsets of first fetches, by their time in seconds.
     fetches: BTreeMap<i64, Offset>,
     searches: usize,
@@ -35,7 +38,7 @@ fn reader() -> ReaderId {
 }
 
 fn member(id: &str) -> Option<Owner> {
-    Some(Owner { member_id: id.into(), start_rule: StartRule::FirstFetchOf(reader()) })
+    Some(Owner { member_id: id.into(), start_rule: StartRule::FirstFetchOf(reader()), is_inherited: false })
 }
 
 impl World {
@@ -50,6 +53,8 @@ impl World {
             has_time_to_search: true,
             commit: None,
             owner: member("a"),
+            epoch: 0,
+            other: None,
             fetches: BTreeMap::new(),
             searches: 0,
         }
@@ -67,6 +72,16 @@ impl World {
         self.commit = Some(Commit { offset, done_after: 0 });
     }
 
+    fn set_other(&mut self, owner: Option<Owner>, committed: Offset, end: Offset) {
+        self.other = Some(Observation {
+            partition: TopicIdPartition { partition: 1, ..self.partition },
+            topic: "orders".into(),
+            commit: Some(Commit { offset: committed, done_after: 0 }),
+            owner,
+            log: Some(LogRange { start: 0, end }),
+        });
+    }
+
     fn observation(&self) -> GroupObservation {
         let observation = Observation {
             partition: self.partition,
@@ -76,8 +91,13 @@ impl World {
             log: self.has_leader.then(|| LogRange { start: self.log_start, end: self.end() }),
         };
         let has_row = self.commit.is_some() || self.owner.is_some();
-        let partitions = Vec::from_iter(has_row.then_some(observation));
-        GroupObservation { group_id: GROUP.into(), members: self.owner.iter().count(), partitions }
+        let partitions = Vec::from_iter(has_row.then_some(observation).into_iter().chain(self.other.clone()));
+        GroupObservation {
+            group_id: GROUP.into(),
+            members: self.owner.iter().count(),
+            epoch: self.epoch,
+            partitions,
+        }
     }
 
     /// Each record is dated at the second of its offset.
@@ -111,13 +131,16 @@ impl World {
         }
         if self.has_time_to_search {
             for search in self.table.searches(&group_ids, now) {
+                if search.partition != self.partition {
+                    continue;
+                }
                 self.searches += 1;
                 self.table.take_search(&search, self.search(search.from), now);
             }
         }
         self.table.end_survey(update, |_| false, now);
 
-        self.table.group(GROUP, now)?.topics.pop()?.partitions.pop()
+        self.table.group(GROUP, now)?.topics.first()?.partitions.first().copied()
     }
 
     fn after(&mut self, seconds: i64) -> PartitionLag {
@@ -269,14 +292,15 @@ fn a_partition_without_a_leader_keeps_its_lag_for_a_while_and_pauses_its_wait() 
 fn without_a_commit_the_lag_counts_from_the_first_fetch_of_the_member() {
     // The table was last updated at second 100, and sees the assignment at second 105.
     for (fetches, lag, why) in [
-        (vec![], 0, "it counts from the assignment"),
-        (vec![(102, 0)], 50, "it began at the start"),
-        (vec![(102, 20)], 30, "it began at the end of that time"),
-        (vec![(10, 20), (102, 0)], 50, "another consumer began earlier"),
-        (vec![(102, 0), (200, 50)], 50, "another consumer began later"),
-        (vec![(102, 20), (103, 0)], 30, "another consumer began at the same time"),
-        (vec![(10, 0), (200, 20)], 30, "it began late"),
-        (vec![(10, 20)], 30, "the coordinator has moved"),
+        (vec![], None, "it has not fetched"),
+        (vec![(102, 0)], Some(50), "it began at the start"),
+        (vec![(102, 20)], Some(30), "it began at the end of that time"),
+        (vec![(10, 20), (102, 0)], Some(50), "another consumer began earlier"),
+        (vec![(102, 0), (200, 50)], Some(50), "another consumer began later"),
+        (vec![(102, 20), (103, 0)], None, "another consumer began at the same time"),
+        (vec![(102, 0), (103, 0)], Some(50), "both began at the same offset"),
+        (vec![(10, 0), (200, 20)], Some(30), "it began late"),
+        (vec![(10, 20)], None, "the fetch may be another consumer's"),
     ] {
         let mut world = World::with_records(50);
         world.owner = None;
@@ -287,11 +311,135 @@ fn without_a_commit_the_lag_counts_from_the_first_fetch_of_the_member() {
             world.fetches.extend(fetches.iter().copied().filter(|(at, _)| *at <= world.seconds + 5));
             world.after(5);
         }
-        assert_eq!(world.after(0).lag, Some(lag), "{why}");
+        assert_eq!(world.after(0).lag, lag, "{why}");
         assert_eq!(world.table.origin_inquiries(&[GROUP.into()]), [], "{why}");
 
         world.slots.push(Slot::Record);
-        assert_eq!(world.after(5).lag, Some(lag + 1), "{why}");
+        assert_eq!(world.after(5).lag, lag.map(|lag| lag + 1), "{why}");
+    }
+}
+
+#[test]
+fn the_first_fetch_that_is_known_of_an_inherited_member_may_follow_a_prefetch() {
+    for (offset, lag) in [(0, Some(50)), (50, None)] {
+        let mut world = World::with_records(50);
+        world.owner = member("a").map(|owner| Owner { is_inherited: true, ..owner });
+        world.fetches.insert(0, offset);
+        let row = world.after(1);
+        assert_eq!((row.lag, row.age_ms.is_some()), (lag, lag.is_some()));
+
+        world.slots.push(Slot::Record);
+        world.after(5);
+        assert!(world.after(60).is_stuck(STUCK_SUSPICION_MS), "a record waits wherever it began");
+
+        world.commit(10);
+        assert_eq!(world.after(5).lag, Some(41));
+    }
+}
+
+#[test]
+fn a_record_does_not_wait_while_its_member_works_through_a_backlog() {
+    for commit_period in [1, 6] {
+        for (owner, step_size, growth, backlog, is_excused) in [
+            ("a", 1, 0, 1_000, true),
+            ("a", 1, 2, 1_000, true),
+            ("b", 1, 0, 1_000, false),
+            // The member keeps up with a trickle, or with a flood.
+            ("a", 1, 1, 1, false),
+            ("a", 1_000, 1_000, 1_000, false),
+        ] {
+            let mut world = World::with_records(10);
+            world.commit(0);
+            for step in 0..200 {
+                let committed = (step - step % commit_period) * step_size;
+                world.set_other(member(owner), committed, backlog + step * growth - growth);
+                let row = world.after(5);
+                assert!(!is_excused || !row.is_stuck(STUCK_SUSPICION_MS), "{commit_period} {step}");
+            }
+            assert_eq!(world.is_problem(), !is_excused, "{commit_period} {owner} {step_size} {growth}");
+        }
+    }
+}
+
+#[test]
+fn older_records_excuse_a_wait_once() {
+    let mut world = World::with_records(10);
+    world.commit(0);
+    world.set_other(member("a"), 0, 5);
+    world.after(0);
+
+    world.set_other(member("a"), 5, 5);
+    assert_eq!(world.after(50).waited_ms, Some(0));
+
+    world.set_other(member("a"), 5, 9);
+    world.after(5);
+    world.set_other(member("a"), 9, 9);
+    assert_eq!(world.after(5).waited_ms, Some(10_000));
+}
+
+#[test]
+fn a_consumer_that_keeps_restarting_is_stuck_even_if_no_update_sees_it() {
+    for (period, progresses) in [(1, false), (60, false), (1, true), (60, true)] {
+        let mut world = World::with_records(1_000);
+        world.owner = None;
+        world.commit(0);
+        for step in 1..=400 {
+            if step % period == 0 {
+                world.epoch += 2;
+                world.commit(if progresses { step } else { 0 });
+            }
+            let row = world.after(5);
+            assert!(!progresses || row.waited_ms.is_none());
+        }
+        assert_eq!(world.is_problem(), !progresses, "{period}");
+        assert_eq!(world.after(400).waited_ms, None, "it has stopped");
+    }
+}
+
+#[test]
+fn rebalances_do_not_blame_a_partition_that_the_group_no_longer_reads() {
+    let mut world = World::with_records(10);
+    world.owner = None;
+    world.commit(0);
+    world.set_other(member("a"), 5, 5);
+    for epoch in 0..20 {
+        world.epoch = epoch;
+        assert_eq!(world.after(5).waited_ms, None);
+    }
+}
+
+#[test]
+fn a_consumer_whose_commit_is_before_the_log_stands_where_it_has_reset_to() {
+    for (offset, lag, waited_ms) in [(40, 60, Some(60_000)), (100, 0, None)] {
+        let mut world = World::with_records(100);
+        world.commit(10);
+        world.log_start = 40;
+        assert_eq!(world.after(0).lag, Some(60));
+
+        world.fetches.insert(1, offset);
+        world.after(5);
+        let row = world.after(55);
+        assert_eq!((row.lag, row.waited_ms), (Some(lag), waited_ms));
+
+        world.owner = None;
+        assert_eq!(world.after(5).lag, Some(60), "the next consumer chooses again");
+    }
+}
+
+#[test]
+fn the_group_of_a_console_consumer_has_no_position_without_a_commit() {
+    for (group_id, commit, has_row) in [
+        ("console-consumer-123", None, false),
+        ("console-consumer-123", Some(Commit { offset: 1, done_after: 0 }), true),
+        ("console-consumer-billing", None, true),
+    ] {
+        let mut world = World::with_records(10);
+        world.commit = commit;
+        let now = world.now();
+        let observation = GroupObservation { group_id: group_id.into(), ..world.observation() };
+        let update = world.table.begin_update();
+        world.table.observe(update, observation, now);
+        assert_eq!(world.table.group(group_id, now).expect("the group").topics.len(), usize::from(has_row));
     }
 }
 
@@ -300,7 +448,7 @@ fn a_share_group_lags_by_what_it_has_not_finished() {
     let mut world = World::with_records(9);
     world.slots.push(Slot::Nothing);
     for (start_rule, lag) in [(StartRule::LogStart, 10), (StartRule::LogEnd, 0)] {
-        world.owner = Some(Owner { member_id: "a".into(), start_rule });
+        world.owner = Some(Owner { member_id: "a".into(), start_rule, is_inherited: false });
         assert_eq!(world.after(5).lag, Some(lag));
     }
     for (done_after, lag) in [(0, 5), (4, 1), (5, 0)] {

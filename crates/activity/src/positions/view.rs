@@ -39,7 +39,7 @@ pub struct PartitionLag {
     pub next: Offset,
     /// High watermark; `None` if the leader did not respond in the last update.
     pub end: Option<Offset>,
-    /// Number of offsets from the next record to the end.
+    /// Number of offsets from the next record to the end; `None` if the end or the group's position is not known.
     pub lag: Option<i64>,
     /// Age of the next record by its timestamp; 0 if there is none.
     pub age_ms: Option<i64>,

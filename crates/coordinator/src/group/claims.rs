@@ -20,6 +20,8 @@ pub struct Claimant {
     pub member_id: Arc<str>,
     pub client_id: Arc<str>,
     pub client_host: Arc<str>,
+    /// True if it joined before this coordinator loaded the group.
+    pub is_inherited: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,6 +36,8 @@ pub struct Claim {
 pub struct GroupClaims {
     pub listed: ListedGroup,
     pub is_share: bool,
+    /// Generation of a classic group, or epoch of a consumer group; otherwise 0.
+    pub epoch: i32,
     pub members: Vec<Claimant>,
     /// A client can name partitions that do not exist.
     pub partitions: BTreeMap<TopicIdPartition, Claim>,
@@ -46,6 +50,7 @@ impl GroupCore {
         let mut claims = GroupClaims {
             listed: group.listed(),
             is_share: matches!(group, Group::Share(_)),
+            epoch: 0,
             members: Vec::new(),
             partitions: BTreeMap::new(),
         };
@@ -59,7 +64,15 @@ impl GroupCore {
             Group::Share(group) => claims.add_share(group),
             Group::Streams(group) => claims.add_streams(group, id_of),
         }
+        for member in &mut claims.members {
+            member.is_inherited = self.inherited_members.contains(&member.member_id);
+        }
         Some(claims)
+    }
+
+    pub(super) fn mark_members_inherited(&mut self) {
+        let members = self.all_claims(&|_: &str| None).into_iter().flat_map(|claims| claims.members);
+        self.inherited_members = Arc::new(members.map(|member| member.member_id).collect());
     }
 
     pub(super) fn all_claims(&self, id_of: TopicIds<'_>) -> Vec<GroupClaims> {
@@ -74,6 +87,7 @@ impl GroupClaims {
             member_id: Arc::clone(member_id),
             client_id: Arc::clone(client_id),
             client_host: Arc::clone(client_host),
+            is_inherited: false,
         });
         self.members.len() - 1
     }
@@ -86,6 +100,7 @@ impl GroupClaims {
     }
 
     fn add_classic(&mut self, group: &ClassicGroup, id_of: TopicIds<'_>) {
+        self.epoch = group.generation_id;
         if !group.uses_consumer_protocol() {
             return;
         }
@@ -100,6 +115,7 @@ impl GroupClaims {
     }
 
     fn add_consumer(&mut self, group: &ConsumerGroup) {
+        self.epoch = group.epoch;
         for member in group.members.values() {
             let metadata = &member.metadata;
             let index = self.add_member(&member.member_id, &metadata.client_id, &metadata.client_host);

@@ -1,6 +1,6 @@
 //! Groups and committed offsets of one partition of `__consumer_offsets`: decisions of requests, and replay of events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 use std::sync::Arc;
 
@@ -79,6 +79,8 @@ pub struct GroupCore {
     pub(super) groups: BTreeMap<Arc<str>, Group>,
     pub(super) offsets: Offsets,
     pub(super) transactional: TransactionalOffsets,
+    /// Ids of the members that were there when the partition was loaded.
+    pub(super) inherited_members: Arc<BTreeSet<Arc<str>>>,
 }
 
 impl GroupCore {
@@ -89,6 +91,7 @@ impl GroupCore {
             groups: BTreeMap::new(),
             offsets: Offsets::default(),
             transactional: TransactionalOffsets::default(),
+            inherited_members: Arc::default(),
         }
     }
 

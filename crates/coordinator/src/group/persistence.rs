@@ -119,6 +119,7 @@ impl Persistent for GroupCore {
 
     fn loaded(&mut self, partition: &Partition) {
         self.transactional.load_producers(&partition.producers());
+        self.mark_members_inherited();
     }
 }
 

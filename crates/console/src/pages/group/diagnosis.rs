@@ -123,15 +123,23 @@ impl Facts<'_> {
         let mut places = Vec::new();
         for position in self.positions {
             let Some(row) = position.row.filter(|row| row.is_stuck(STUCK_SUSPICION_MS)) else { continue };
-            let records = count(row.lag.unwrap_or(0), "record");
-            places.push(format!("{} (up to {records} from offset {})", position.key(), row.next));
+            places.push(match row.lag {
+                Some(lag) => {
+                    format!("{} (up to {} from offset {})", position.key(), count(lag, "record"), row.next)
+                }
+                None => format!("{} (at offset {} or before)", position.key(), row.next),
+            });
         }
         if places.is_empty() {
             return None;
         }
 
-        let cause =
-            format!("The group makes no progress in {}, although a member is assigned.", some(places, 4));
+        let attempt = if self.members.is_empty() {
+            "consumers keep joining and leaving"
+        } else {
+            "a member is assigned"
+        };
+        let cause = format!("The group makes no progress in {}, although {attempt}.", some(places, 4));
         let fix = "Open the next record under Offsets, and look in the member's log: it may fail on that record, have paused \
                    the partition, or commit rarely or never. If you reset the offset past a record, the group \
                    never processes it.";

@@ -83,7 +83,7 @@ fn observation(broker: &BrokerHandles, image: &Image, claims: &GroupClaims) -> G
     }
 
     let group_id = Arc::clone(&claims.listed.group_id);
-    GroupObservation { group_id, members: claims.listed.members, partitions }
+    GroupObservation { group_id, members: claims.listed.members, epoch: claims.epoch, partitions }
 }
 
 fn owner(broker: &BrokerHandles, claims: &GroupClaims, member: &Claimant) -> Owner {
@@ -96,7 +96,7 @@ fn owner(broker: &BrokerHandles, claims: &GroupClaims, member: &Claimant) -> Own
     } else {
         StartRule::FirstFetchOf(ReaderId::of(&member.client_id, &member.client_host))
     };
-    Owner { member_id: Arc::clone(&member.member_id), start_rule }
+    Owner { member_id: Arc::clone(&member.member_id), start_rule, is_inherited: member.is_inherited }
 }
 
 async fn read_share_states(

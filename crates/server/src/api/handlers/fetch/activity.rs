@@ -47,8 +47,20 @@ pub(super) fn note(context: &Context, fetch: &FetchContext, reads: &Reads) {
     let subject = Subject::default();
     let mut errors = Errors::new(context, &subject);
     for (target, answer) in fetch.targets.iter().zip(&reads.answers) {
-        let message = (answer.error_code == ErrorCode::OffsetOutOfRange.code()).then(|| out_of_range(target));
-        errors.add(place(target), answer.error_code, message.flatten().as_deref());
+        let mut message = None;
+        if answer.error_code == ErrorCode::OffsetOutOfRange.code() {
+            forget_first_fetch(context, target);
+            message = out_of_range(target);
+        }
+        errors.add(place(target), answer.error_code, message.as_deref());
+    }
+}
+
+fn forget_first_fetch(context: &Context, target: &Target) {
+    if let Ok(log) = &target.partition
+        && let Some(fetches) = &mut *context.connection.first_fetches().lock()
+    {
+        fetches.forget(TopicIdPartition { topic_id: log.topic_id(), partition: target.key.partition });
     }
 }
 
