@@ -143,6 +143,7 @@ fn a_killed_restore_continues_behind_the_newer_records() {
     site.write("orders", 1, 1);
     site.commit("billing", "orders", 4);
     site.commit("audit", "orders", 4);
+    site.commit("stale", "orders", 4);
     let saved = site.records("orders");
     site.run("backup backups");
 
@@ -150,6 +151,8 @@ fn a_killed_restore_continues_behind_the_newer_records() {
     site.routes.create_topic("orders", 1, 1, &[]);
     site.write("orders", 0, 2);
     site.commit("billing", "orders", 10);
+    // As a consumer of the deleted topic does when it closes.
+    site.commit("stale", "orders", 16);
     let newer = site.records("orders");
     site.run("backup backups");
     let refusal = site.attempt("restore backups --topic orders");
@@ -179,6 +182,7 @@ fn a_killed_restore_continues_behind_the_newer_records() {
     assert_eq!(site.records("orders"), [newer, saved].concat());
     assert_eq!(site.committed("billing", "orders").0, 14);
     assert_eq!(site.committed("audit", "orders").0, 0);
+    assert_eq!(site.committed("stale", "orders").0, 0);
     site.attempt("doctor").contains("restored records stay: earlier, orders");
     site.write("orders", 0, 3);
 }

@@ -34,11 +34,10 @@ impl<'a> Catalog<'a> {
 
     /// Returns `None` for a location with a single backup that has no id, as in format 1.
     pub fn choose(&mut self, cluster: &ClusterFacts, warnings: &mut Vec<String>) -> Result<Option<String>> {
-        let appends = self.order.options.append;
         let backups = self.list(warnings)?;
         if backups.is_empty() {
             let made_by = self.order.repository.choose(None)?.cluster_id;
-            if appends && made_by != cluster.id {
+            if self.order.options.append && made_by != cluster.id {
                 return failed(format!(
                     "another cluster ({made_by}) has made this backup, so it was not appended. Restore the topic under \
                      another name with --as NAME"
@@ -47,7 +46,7 @@ impl<'a> Catalog<'a> {
             return Ok(None);
         }
 
-        let question = Question { backups: &backups, cluster, names: self.order.names, appends };
+        let question = Question { backups: &backups, cluster, names: self.order.names };
         let choice = question.choose().map_err(BackupError::Failed)?;
         warnings.extend(choice.warnings);
         Ok(Some(choice.id))

@@ -36,7 +36,6 @@ pub(super) struct Question<'a> {
     pub backups: &'a [BackupFacts],
     pub cluster: &'a ClusterFacts,
     pub names: &'a [TopicNames],
-    pub appends: bool,
 }
 
 #[derive(Debug)]
@@ -96,7 +95,7 @@ impl Question<'_> {
         }
     }
 
-    /// Returns the backups of the cluster and its ancestors. A new cluster takes those of the location's last writer.
+    /// Returns the backups of the cluster and its ancestors.
     fn own_backups(&self) -> Result<Vec<&BackupFacts>, &'static str> {
         let newest = self.backups.first();
         let rival = newest.and_then(|backup| backup.writer.rival.as_ref());
@@ -104,8 +103,7 @@ impl Question<'_> {
             return Err("two diverged copies of a cluster have backups here");
         }
 
-        let last_own = self.backups.iter().find(|backup| self.cluster.has_made(backup));
-        let Some(last) = last_own.or(newest.filter(|_| self.is_new_cluster())) else {
+        let Some(last) = self.backups.iter().find(|backup| self.cluster.has_made(backup)) else {
             return Err("other clusters have made all of these backups");
         };
         let lineage = &last.writer.lineage;
@@ -114,14 +112,6 @@ impl Question<'_> {
             .iter()
             .filter(|backup| lineage.includes(&backup.id, &backup.writer.lineage))
             .collect())
-    }
-
-    /// Without `--append`, an existing target is only compared, so the command may be repeated.
-    fn is_new_cluster(&self) -> bool {
-        self.cluster.topics.keys().all(|name| {
-            let is_target = self.names.iter().any(|names| names.target == *name);
-            if is_target { !self.appends } else { name.starts_with('_') }
-        })
     }
 
     /// Returns the backups that have the topic which is meant: at least one.
@@ -214,10 +204,10 @@ mod tests {
         backups.collect()
     }
 
-    /// Returns the chosen id, or the listed ones. `command` has names such as `a` or `a:new`, and `+` for `--append`.
+    /// Returns the chosen id, or the listed ones. `command` has names such as `a` or `a:new`.
     fn answer(backups: &[BackupFacts], cluster_id: &str, present: &str, command: &str) -> String {
         let mut names = Vec::new();
-        for name in command.trim_end_matches('+').split(',') {
+        for name in command.split(',') {
             let (saved, target) = name.split_once(':').unwrap_or((name, name));
             names.push(TopicNames { saved: saved.to_owned(), target: target.to_owned() });
         }
@@ -225,7 +215,6 @@ mod tests {
             backups: &backups.iter().rev().cloned().collect::<Vec<_>>(),
             cluster: &ClusterFacts { id: cluster_id.to_owned(), topics: topics(present) },
             names: &names,
-            appends: command.ends_with('+'),
         };
 
         match question.choose() {
@@ -240,17 +229,17 @@ mod tests {
     #[test]
     fn the_only_deleted_topic_of_a_name_is_chosen() {
         let deleted = series(&["a=old", "a=old", ""]);
-        for (present, command) in [("", "a"), ("a=new", "a+"), ("a=new", "a:copy"), ("a=restored", "a")] {
+        for (present, command) in [("", "a"), ("a=new", "a"), ("a=new", "a:copy"), ("a=restored", "a")] {
             assert_eq!(answer(&deleted, "own", present, command), "2");
         }
-        assert_eq!(answer(&series(&["a=old", "a=new"]), "own", "a=new", "a+"), "1");
+        assert_eq!(answer(&series(&["a=old", "a=new"]), "own", "a=new", "a"), "1");
         assert_eq!(answer(&series(&["a=old", "a=old"]), "own", "a=old", "a:copy"), "2");
     }
 
     #[test]
     fn several_topics_of_a_name_need_an_id() {
         let recreated = series(&["a=old", "a=old", "a=new", "a=new"]);
-        for (present, command) in [("", "a"), ("a=new", "a:copy"), ("a=third", "a+")] {
+        for (present, command) in [("", "a"), ("a=new", "a:copy"), ("a=third", "a")] {
             assert_eq!(answer(&recreated, "own", present, command), "one of 42");
         }
     }
@@ -262,13 +251,12 @@ mod tests {
     }
 
     #[test]
-    fn only_a_new_cluster_takes_the_backup_of_another() {
+    fn the_backup_of_another_cluster_needs_an_id() {
         let backups = series(&["a=old,__consumer_offsets=1"]);
-        assert_eq!(answer(&backups, "other", "__consumer_offsets=2", "a"), "1");
-        assert_eq!(answer(&backups, "other", "a=restored", "a"), "1");
-        assert_eq!(answer(&backups, "other", "a=live", "a+"), "one of 1");
+        assert_eq!(answer(&backups, "other", "", "a"), "one of 1");
+        assert_eq!(answer(&backups, "other", "a=live", "a"), "one of 1");
         assert_eq!(answer(&backups, "other", "b=live", "a"), "one of 1");
-        assert_eq!(answer(&backups, "own", "a=live,__consumer_offsets=2", "a+"), "one of 1");
+        assert_eq!(answer(&backups, "own", "a=live,__consumer_offsets=2", "a"), "one of 1");
     }
 
     #[test]

@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use uuid::Uuid;
+
 use super::Report;
-use super::copy::ReadBack;
+use super::copy::{ReadBack, TargetLog as _};
 use super::live::LiveCluster;
 use super::saved::{GroupId, SavedPartition, SavedTopic};
 use crate::error::{BackupError, Result};
@@ -38,6 +40,11 @@ impl Translated {
     /// True if a group at this offset, or without one, has yet to read newer records.
     fn is_behind(&self, current: Option<Offset>) -> bool {
         current.unwrap_or(0).max(0) < self.newer_end
+    }
+
+    /// True if newer records follow this position, as they do after the restore of an older backup.
+    fn precedes_newer_records(&self) -> bool {
+        self.offset < self.newer_end
     }
 
     /// Returns the position for a group that is behind. Without a valid offset, it might begin at the end of the log.
@@ -88,7 +95,7 @@ impl Positions {
                 if position.is_behind(offset) {
                     commits.extend(position.at_start(offset));
                     behind.push(position.clone());
-                } else {
+                } else if !position.precedes_newer_records() {
                     commits.push(position.clone());
                 }
             }
@@ -96,7 +103,7 @@ impl Positions {
             if !commits.is_empty()
                 && let Err(failure) = live.retry(async || commit(live, &group, &commits).await)
             {
-                if !failure.code().is_some_and(|code| IN_USE.contains(&code)) {
+                if !is_in_use(&failure) {
                     return Err(about(failure));
                 }
                 report.warnings.push(format!(
@@ -125,6 +132,50 @@ impl Positions {
         }
         Ok(())
     }
+}
+
+/// Moves the offsets that lie beyond the end of an existing topic to its start. A consumer of the deleted topic commits
+/// such an offset when it closes. Once the log has grown, it would pass for progress in the newer records.
+pub(super) fn reset_stale_offsets(
+    live: &LiveCluster<'_>,
+    topic: &str,
+    topic_id: Uuid,
+    saved: &SavedTopic,
+) -> Result<()> {
+    let numbers: Vec<_> = saved.partitions.iter().map(|partition| (partition.number, ())).collect();
+    let logs = live.map_partitions(topic, topic_id, numbers, |(), log| log.offsets())?;
+
+    for group in saved.groups() {
+        let about = |failure| BackupError::Failed(format!("group {}: {failure}", group.name));
+        let current = live.retry(async || current_offsets(live, group).await).map_err(about)?;
+
+        let mut resets = Vec::new();
+        for (partition, log) in saved.partitions.iter().zip(&logs) {
+            let partition = TopicPartition { topic: topic.into(), partition: partition.number };
+            if current.get(&partition).is_some_and(|offset| *offset > log.end) {
+                resets.push(Translated {
+                    partition,
+                    offset: log.start,
+                    metadata: String::new(),
+                    newer_end: log.end,
+                    log_start: log.start,
+                });
+            }
+        }
+
+        // A group that is in use is reported when its positions are restored.
+        if !resets.is_empty()
+            && let Err(failure) = live.retry(async || commit(live, group, &resets).await)
+            && !is_in_use(&failure)
+        {
+            return Err(about(failure));
+        }
+    }
+    Ok(())
+}
+
+fn is_in_use(failure: &Failure) -> bool {
+    failure.code().is_some_and(|code| IN_USE.contains(&code))
 }
 
 /// Returns the saved topic's groups that have members now.
@@ -204,5 +255,8 @@ mod tests {
             assert_eq!(position.at_start(current).map(|start| start.offset), expected);
         }
         assert!(!position.is_behind(Some(5)));
+
+        assert!(!position.precedes_newer_records());
+        assert!(Translated { offset: 4, ..position }.precedes_newer_records());
     }
 }

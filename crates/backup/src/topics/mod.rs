@@ -266,6 +266,10 @@ impl Restore<'_> {
         let TopicPlan { name, saved, config, .. } = plan;
         let live = self.live;
 
+        if matches!(plan.action, Action::Extend { .. }) {
+            groups::reset_stale_offsets(live, name, topic_id, saved)?;
+        }
+
         let stage = live.pace.stage("restored", saved.bytes());
         let partitions = saved.partitions.iter().map(|partition| (partition.number, partition)).collect();
         let copied = live.map_partitions(name, topic_id, partitions, |partition, log| {
@@ -362,13 +366,18 @@ impl Restore<'_> {
             is_equal &= restored == survey.tally;
         }
 
-        self.report.lines.push(if is_equal {
-            format!("Topic {name} is restored already: {}. They match the backup.", summary(&surveys))
-        } else {
-            format!(
-                "Topic {name} is restored already. Some of its records have since been deleted or compacted."
-            )
-        });
+        if !is_equal {
+            return failed(format!(
+                "topic {name} has records of an earlier restore that differ from this backup. Either they are from another \
+                 backup, or retention or compaction has changed them since. The topic was not changed: to get this \
+                 backup's records, restore it under another name with --as NAME"
+            ));
+        }
+
+        let summary = summary(&surveys);
+        self.report
+            .lines
+            .push(format!("Topic {name} is restored already: {summary}. They match the backup."));
         Ok(())
     }
 

@@ -92,7 +92,7 @@ pub(super) fn exists(order: &Order<'_>, name: &str) -> BackupError {
     BackupError::Failed(format!(
         "topic {name} exists, and was not changed. Add one of these:\n  \
          {id}--as NAME  restores the saved topic under another name\n  \
-         {id}--append   adds the saved records behind those that {name} has now\n\
+         {id}--append   adds the saved records behind those that {name} has now, unless compaction would replace them\n\
          Or, if you do not need the present topic, stop the clients that create it, delete it, and run this command \
          again{with_id}."
     ))
@@ -133,7 +133,8 @@ impl<'a> TopicPlan<'a> {
         }
 
         // Under a new name, the topic has no consumers yet.
-        if names.saved == names.target && !order.options.skip_active_groups {
+        let may_have_consumers = names.saved == names.target || order.options.append;
+        if may_have_consumers && !order.options.skip_active_groups {
             let active = groups::active(live, &plan.saved)?;
             if !active.is_empty() {
                 return failed(format!(

@@ -34,14 +34,14 @@ fn topics_come_back_from_the_backups_of_cd406845() {
     let broker = Klamm::spawn(&[]);
     let restore = format!("restore {} -b {}", backups.path().display(), broker.bootstrap());
 
-    klamm(&format!("{restore} --topic orders --topic plain"));
+    let [older, newer] = ids(&backups);
+    klamm(&format!("{restore} --id {newer} --topic orders --topic plain"));
     check_records(&broker, "orders", "orders", 3..25);
     check_records(&broker, "plain", "plain", 0..20);
     check_position(&broker, "orders", 12);
     let settings = configured(&mut connect(broker.bootstrap()), "plain");
     assert_eq!(settings, [("retention.ms".to_owned(), "-1".to_owned())]);
 
-    let [older, _] = ids(&backups);
     klamm(&format!("{restore} --id {older} --topic orders --as older"));
     check_records(&broker, "orders", "older", 0..20);
 }
@@ -69,7 +69,10 @@ fn a_tiered_topic_comes_back_from_a_backup_of_c58673b7_and_its_bucket() {
     let broker = Klamm::spawn(&[&format!("--remote={}", own_bucket.path().display())]);
 
     let root = fixture.path().display();
-    klamm(&format!("restore {root}/backup --remote {root}/bucket --topic orders -b {}", broker.bootstrap()));
+    let [manifest] = entries(&fixture.path().join("backup/manifests"));
+    let id = manifest.file_stem().expect("an id").to_string_lossy();
+    let source = format!("{root}/backup --id {id} --remote {root}/bucket");
+    klamm(&format!("restore {source} --topic orders -b {}", broker.bootstrap()));
     check_records(&broker, "orders", "orders", 3..25);
     check_position(&broker, "orders", 12);
 }
