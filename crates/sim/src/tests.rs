@@ -17,6 +17,12 @@ fn quorum_survives_random_faults() {
 }
 
 #[test]
+fn a_leader_adds_a_voter_after_a_snapshot_has_replaced_all_committed_records() {
+    let outcome = QuorumRun { steps: QUORUM_STEPS, mutant: None }.run(774, &mut Trace::on(0));
+    assert_eq!(outcome.err(), None);
+}
+
+#[test]
 fn a_seed_is_deterministic() {
     let hash = |seed| {
         let mut trace = Trace::on(0);

@@ -138,12 +138,7 @@ impl Quorum {
         if let (Some(before), Some(after)) = (before, kept.voters())
             && before != *after
         {
-            check_voter_change(
-                &before,
-                after,
-                changing,
-                kept.log.get(committed - 1).map(|entry| entry.epoch) == Some(epoch),
-            )?;
+            check_voter_change(&before, after, changing, kept.log.epoch_before(committed) == Some(epoch))?;
         }
         if self.settings.mutant == Some(Mutant::LeaderCountsUnflushed) {
             return Ok(Some(Event::Flushed(epoch, kept.log.end())));
