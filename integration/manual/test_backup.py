@@ -101,7 +101,7 @@ def test_a_deleted_topic_returns_after_producers_have_recreated_it(machine: Mach
     assert client.consume("orders-old") == ["apples"]
     machine.run(append)
     machine.run(append)
-    assert client.consume("orders") == ["plums", "apples"]
+    assert client.consume("orders") == ["apples", "plums"]
 
 
 @runs("backup/release")

@@ -98,7 +98,9 @@ class Operator:
         await_success(filler)
 
     def kill_while_copying(self, command: str, total: int) -> None:
-        slow = self.machine.start(f"{command} --throttle 300K")
+        """The quota stalls the restore after the first batches of its first topic, which is `tiered`."""
+        self.tool("configs --alter --user restorer --add-config producer_byte_rate=1")
+        slow = self.machine.start(command)
 
         def has_begun() -> bool:
             assert slow.child.poll() is None, slow.output()
@@ -107,6 +109,7 @@ class Operator:
         until("the first restored records", has_begun)
         slow.kill()
         assert sum(self.offsets("tiered")) < total, "the kill came too late"
+        self.tool("configs --alter --user restorer --delete-config producer_byte_rate")
 
 
 def await_success(process: Process) -> None:
@@ -143,7 +146,7 @@ def test_deleted_topics_come_back_identical(network: Network, examples: list[Exa
 
     for location, is_killed in zip(LOCATIONS, (False, True), strict=True):
         operator.delete_topics()
-        command = operator.restore(f"{location} --topic {','.join(TOPICS)}")
+        command = operator.restore(f"{location} --topic {','.join(reversed(TOPICS))}")
         if is_killed:
             operator.kill_while_copying(command, counts["tiered"])
         laptop.run(command)
