@@ -143,7 +143,6 @@ fn a_killed_restore_continues_behind_the_newer_records() {
     site.write("orders", 1, 1);
     site.commit("billing", "orders", 4);
     site.commit("audit", "orders", 4);
-    site.commit("stale", "orders", 4);
     let saved = site.records("orders");
     site.run("backup backups");
 
@@ -178,9 +177,9 @@ fn a_killed_restore_continues_behind_the_newer_records() {
     site.run(&format!("{quota} --delete-config producer_byte_rate"));
 
     let report = site.run("restore backups --topic orders");
-    report.contains("group audit has not read all newer records").contains("is on the retention hold");
+    report.contains("group audit was not moved").contains("is on the retention hold");
     assert_eq!(site.records("orders"), [newer, saved].concat());
-    assert_eq!(site.committed("billing", "orders").0, 14);
+    assert_eq!(site.committed("billing", "orders").0, 10);
     assert_eq!(site.committed("audit", "orders").0, 0);
     assert_eq!(site.committed("stale", "orders").0, 0);
     site.attempt("doctor").contains("restored records stay: earlier, orders");

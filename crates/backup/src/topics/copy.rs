@@ -283,8 +283,6 @@ pub(super) struct ReadBack {
     pub restored: Tally,
     /// The batches of other producers.
     pub newer: Tally,
-    /// Offset after the last of those.
-    pub newer_end: Offset,
     /// The offsets of the wanted restored records, by the number of restored records before them.
     pub offsets: BTreeMap<i64, Offset>,
 }
@@ -313,7 +311,6 @@ pub(super) fn read_back(
 
             if batch.producer_id() != producer_id {
                 found.newer.add(batch);
-                found.newer_end = batch.last_offset() + 1;
                 continue;
             }
             let records_before = found.restored.records;

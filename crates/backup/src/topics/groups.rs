@@ -1,4 +1,7 @@
 //! Gives groups their positions in a restored topic.
+//!
+//! An offset in a recreated topic may stem from the deleted one, so it proves nothing about what a group has read. A group
+//! is therefore moved only if it has read nothing, and the partition has only restored records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,26 +34,15 @@ struct Translated {
     partition: TopicPartition,
     offset: Offset,
     metadata: String,
-    /// Offset after the partition's newer records, which come before the restored ones.
-    newer_end: Offset,
+    has_newer_records: bool,
     log_start: Offset,
 }
 
 impl Translated {
-    /// True if a group at this offset, or without one, has yet to read newer records.
-    fn is_behind(&self, current: Option<Offset>) -> bool {
-        current.unwrap_or(0).max(0) < self.newer_end
-    }
-
-    /// True if newer records follow this position, as they do after the restore of an older backup.
-    fn precedes_newer_records(&self) -> bool {
-        self.offset < self.newer_end
-    }
-
-    /// Returns the position for a group that is behind. Without a valid offset, it might begin at the end of the log.
-    fn at_start(&self, current: Option<Offset>) -> Option<Self> {
-        let is_valid = current.is_some_and(|offset| offset >= self.log_start);
-        (!is_valid).then(|| Self { offset: self.log_start, metadata: String::new(), ..self.clone() })
+    /// Returns the offset at which a group with the `current` one goes on. Without a valid offset, it might begin at the end.
+    fn resume_at(&self, current: Option<Offset>) -> Offset {
+        let reached = current.unwrap_or(self.log_start).max(self.log_start);
+        if reached == self.log_start && !self.has_newer_records { self.offset } else { reached }
     }
 }
 
@@ -71,33 +63,44 @@ impl Positions {
                 partition: TopicPartition { topic: topic.into(), partition: partition.number },
                 offset: found.offsets[&records_before[&position.offset]],
                 metadata: position.metadata.clone(),
-                newer_end: found.newer_end,
+                has_newer_records: found.newer.records > 0,
                 log_start: found.start,
             });
         }
     }
 
-    pub fn commit(self, live: &LiveCluster<'_>, topic: &str, report: &mut Report) -> Result<()> {
+    pub fn commit(
+        self,
+        live: &LiveCluster<'_>,
+        topic: &str,
+        is_new_topic: bool,
+        report: &mut Report,
+    ) -> Result<()> {
         let mut resumed = Vec::new();
         for (group, positions) in self.0 {
             let name = &group.name;
             let about = |failure| BackupError::Failed(format!("group {name}: {failure}"));
 
             let mut current = BTreeMap::new();
-            if positions.iter().any(|position| position.newer_end > 0) {
+            if !is_new_topic {
                 current = live.retry(async || current_offsets(live, &group).await).map_err(about)?;
             }
 
-            let mut behind = Vec::new();
             let mut commits = Vec::new();
+            let mut elsewhere = Vec::new();
             for position in &positions {
-                let offset = current.get(&position.partition).copied();
-                if position.is_behind(offset) {
-                    commits.extend(position.at_start(offset));
-                    behind.push(position.clone());
-                } else if !position.precedes_newer_records() {
+                let committed = current.get(&position.partition).copied();
+                let offset = position.resume_at(committed);
+                if offset == position.offset {
                     commits.push(position.clone());
+                    continue;
                 }
+
+                let resumption = Translated { offset, metadata: String::new(), ..position.clone() };
+                if committed != Some(offset) {
+                    commits.push(resumption.clone());
+                }
+                elsewhere.push(resumption);
             }
 
             if !commits.is_empty()
@@ -113,14 +116,14 @@ impl Positions {
                 continue;
             }
 
-            if behind.len() < positions.len() {
+            if elsewhere.is_empty() {
                 resumed.push(name.to_string());
-            }
-            if !behind.is_empty() {
+            } else {
                 report.warnings.push(format!(
-                    "group {name} has not read all newer records of {topic}, so it will read those, and the restored \
-                     records from their start. It had reached {}.",
-                    show(&behind)
+                    "group {name} was not moved past other records of {topic}, and goes on at {}. In the restored \
+                     records, it had reached {}.",
+                    show(&elsewhere),
+                    show(&positions)
                 ));
             }
         }
@@ -135,35 +138,41 @@ impl Positions {
 }
 
 /// Moves the offsets that lie beyond the end of an existing topic to its start. A consumer of the deleted topic commits
-/// such an offset when it closes. Once the log has grown, it would pass for progress in the newer records.
+/// such an offset when it closes. Once the log has grown, it would point past unread records.
 pub(super) fn reset_stale_offsets(
     live: &LiveCluster<'_>,
     topic: &str,
     topic_id: Uuid,
-    saved: &SavedTopic,
+    partition_count: i32,
 ) -> Result<()> {
-    let numbers: Vec<_> = saved.partitions.iter().map(|partition| (partition.number, ())).collect();
+    let numbers = (0..partition_count).map(|number| (number, ())).collect();
     let logs = live.map_partitions(topic, topic_id, numbers, |(), log| log.offsets())?;
 
-    for group in saved.groups() {
+    for listed in live.retry(async || groups::list(live.cluster, &[], &[]).await)? {
+        // Only the broker sets the offsets of a share group.
+        if listed.group_type.eq_ignore_ascii_case("share") {
+            continue;
+        }
+
+        let group = &GroupId { name: listed.group_id.as_str().into(), is_share_group: false };
         let about = |failure| BackupError::Failed(format!("group {}: {failure}", group.name));
         let current = live.retry(async || current_offsets(live, group).await).map_err(about)?;
 
         let mut resets = Vec::new();
-        for (partition, log) in saved.partitions.iter().zip(&logs) {
-            let partition = TopicPartition { topic: topic.into(), partition: partition.number };
+        for (number, log) in (0..).zip(&logs) {
+            let partition = TopicPartition { topic: topic.into(), partition: number };
             if current.get(&partition).is_some_and(|offset| *offset > log.end) {
                 resets.push(Translated {
                     partition,
                     offset: log.start,
                     metadata: String::new(),
-                    newer_end: log.end,
+                    has_newer_records: !log.is_empty(),
                     log_start: log.start,
                 });
             }
         }
 
-        // A group that is in use is reported when its positions are restored.
+        // The members of a group that is in use reset such an offset themselves.
         if !resets.is_empty()
             && let Err(failure) = live.retry(async || commit(live, group, &resets).await)
             && !is_in_use(&failure)
@@ -241,22 +250,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_without_a_valid_offset_begins_at_the_log_start() {
-        let position = Translated {
+    fn only_a_group_that_can_miss_nothing_is_moved() {
+        let position = |has_newer_records| Translated {
             partition: TopicPartition { topic: "orders".into(), partition: 0 },
             offset: 40,
             metadata: String::new(),
-            newer_end: 5,
+            has_newer_records,
             log_start: 2,
         };
-        for (current, expected) in [(None, Some(2)), (Some(-1), Some(2)), (Some(1), Some(2)), (Some(4), None)]
-        {
-            assert!(position.is_behind(current));
-            assert_eq!(position.at_start(current).map(|start| start.offset), expected);
-        }
-        assert!(!position.is_behind(Some(5)));
 
-        assert!(!position.precedes_newer_records());
-        assert!(Translated { offset: 4, ..position }.precedes_newer_records());
+        for current in [None, Some(-1), Some(1), Some(2)] {
+            assert_eq!(position(false).resume_at(current), 40);
+            assert_eq!(position(true).resume_at(current), 2);
+        }
+        for current in [3, 40, 50] {
+            assert_eq!(position(false).resume_at(Some(current)), current);
+            assert_eq!(position(true).resume_at(Some(current)), current);
+        }
     }
 }

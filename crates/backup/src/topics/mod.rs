@@ -266,8 +266,8 @@ impl Restore<'_> {
         let TopicPlan { name, saved, config, .. } = plan;
         let live = self.live;
 
-        if matches!(plan.action, Action::Extend { .. }) {
-            groups::reset_stale_offsets(live, name, topic_id, saved)?;
+        if let Action::Extend { topic, .. } = &plan.action {
+            groups::reset_stale_offsets(live, name, topic_id, topic.partition_count)?;
         }
 
         let stage = live.pace.stage("restored", saved.bytes());
@@ -303,7 +303,7 @@ impl Restore<'_> {
         for ((partition, survey), found) in saved.partitions.iter().zip(&surveys).zip(&contents) {
             positions.translate(partition, name, &survey.records_before, found);
         }
-        positions.commit(live, name, &mut self.report)?;
+        positions.commit(live, name, matches!(plan.action, Action::Create(_)), &mut self.report)?;
 
         let now_ms = Clock::system().now_ms();
         if saved.was_held
@@ -331,6 +331,15 @@ impl Restore<'_> {
                 format!("Would create {name} with replication factor {}.", saved.replication_factor)
             }
         });
+        if let Action::Extend { topic, newer, .. } = action {
+            let count = saved.partition_count();
+            if topic.partition_count < count {
+                lines.push(format!("Would raise its partitions from {} to {count}.", topic.partition_count));
+            }
+            if newer.iter().any(|tally| tally.records > 0) {
+                lines.push("It has newer records, so its groups would read all restored ones.".to_owned());
+            }
+        }
         lines.push(format!("Would restore {name}: {}.", summary(&surveys)));
         if !saved.settings.is_empty() {
             let settings = saved.settings.iter().map(|(key, value)| format!("{key}={value}"));
