@@ -14,6 +14,8 @@ use klamm_base::types::{Offset, TimestampMs};
 const RANGE_AGE_MAX_MS: i64 = 30_000;
 /// Time after which the next record is read again, as compaction may have removed it.
 const REREAD_MS: i64 = 300_000;
+/// Wait after which the last member is taken to hang if it leaves: a little less than the default `max.poll.interval.ms`.
+const HANG_MS: i64 = 240_000;
 
 /// The next record, which a search has found.
 #[derive(Clone, Copy, Debug)]
@@ -71,6 +73,10 @@ pub(super) struct Position {
     /// Stands in for a commit that is missing, or is before the log.
     origin: Origin,
     is_assigned: bool,
+    /// Time since which the partition has been assigned without a break.
+    assigned_since_ms: Option<MonotonicMs>,
+    /// True if the last member has left because it hangs. The wait then goes on without it.
+    is_abandoned: bool,
     restarts: Restarts,
     is_restarting: bool,
     log: Option<LogRange>,
@@ -110,8 +116,10 @@ impl Position {
         if observation.owner.is_none() && group.has_assignment {
             self.restarts.clear();
         }
-        let is_attended =
-            (self.is_assigned && observation.owner.is_some()) || self.restarts.is_loop(now.monotonic_ms);
+        self.note_abandonment(observation, group, now);
+        let is_attended = (self.is_assigned && observation.owner.is_some())
+            || self.is_abandoned
+            || self.restarts.is_loop(now.monotonic_ms);
         if is_attended && self.has_waiting_record() && observation.log.is_some() {
             self.waited_ms += now.monotonic_ms - self.observed_ms;
         }
@@ -127,6 +135,18 @@ impl Position {
         self.take_log(observation.log, now);
         self.settle(now);
         advance
+    }
+
+    fn note_abandonment(&mut self, observation: &Observation, group: GroupFacts, now: Now) {
+        if observation.owner.is_some() {
+            self.assigned_since_ms = self.assigned_since_ms.or(Some(now.monotonic_ms));
+            self.is_abandoned = false;
+            return;
+        }
+
+        let assigned_ms = self.assigned_since_ms.take().map_or(0, |since_ms| now.monotonic_ms - since_ms);
+        let has_hung = self.is_abandoned || assigned_ms >= HANG_MS;
+        self.is_abandoned = has_hung && self.waited_ms >= HANG_MS && !group.has_assignment;
     }
 
     fn take_commit(&mut self, observation: &Observation, previous_ms: MonotonicMs, now: Now) {
@@ -322,7 +342,8 @@ impl Position {
     }
 
     pub(super) fn waited_ms(&self) -> Option<i64> {
-        ((self.is_assigned || self.is_restarting) && self.has_waiting_record()).then_some(self.waited_ms)
+        let is_wanted = self.is_assigned || self.is_restarting || self.is_abandoned;
+        (is_wanted && self.has_waiting_record()).then_some(self.waited_ms)
     }
 
     fn age_ms(&self, now: Now) -> Option<i64> {
@@ -333,6 +354,11 @@ impl Position {
 
     fn lag(&self) -> Option<i64> {
         let offset = self.offset().filter(|_| self.is_exact())?;
+        // A member whose commit is beyond the log has reset to an offset that is not known.
+        if self.is_assigned && self.is_log_current && self.commit.is_some() && offset > self.log?.end {
+            return None;
+        }
+
         // The offsets with which a share group is done need not be contiguous, so a search cannot shorten its lag.
         let has_holes = self.commit.is_some_and(|commit| commit.done_after > 0);
         Some(self.log?.offsets_from(if has_holes { offset } else { self.next }))

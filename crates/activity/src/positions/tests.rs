@@ -175,7 +175,28 @@ fn the_lag_counts_from_the_next_record_that_can_be_read() {
     assert_eq!(world.after(5).lag, Some(1), "the log was truncated and has grown again");
 
     world.commit(Offset::MAX);
+    assert_eq!(world.after(5).lag, None, "the member has reset its position");
+    world.owner = None;
     assert_eq!(world.after(5).lag, Some(0));
+}
+
+#[test]
+fn a_consumer_that_hangs_stays_stuck_after_it_has_left_the_group() {
+    for (polling_seconds, hangs) in [(300, true), (100, false)] {
+        let mut world = World::with_records(10);
+        world.commit(3);
+        world.after(0);
+        world.after(polling_seconds);
+
+        world.owner = None;
+        world.after(5);
+        world.after(295);
+        assert_eq!(world.is_problem(), hangs);
+
+        world.commit(4);
+        world.after(5);
+        assert_eq!(world.after(5).waited_ms, None);
+    }
 }
 
 #[test]

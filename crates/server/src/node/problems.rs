@@ -230,7 +230,7 @@ fn stuck_groups(broker: &BrokerHandles, sees: Sees<'_>) -> Option<Finding> {
     let minutes = STUCK_PROBLEM_MS / 60_000;
     (!names.is_empty()).then(|| {
         Kind::StuckGroup.found(
-            format!("Groups with members have not advanced for {minutes} minutes, though records wait: {names}."),
+            format!("Groups have not advanced for {minutes} minutes, though records wait: {names}."),
             "Read the logs of their consumers, which may fail on that record or not commit. The group's page in the \
              console shows other causes.",
         )
