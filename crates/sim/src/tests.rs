@@ -23,6 +23,12 @@ fn a_leader_adds_a_voter_after_a_snapshot_has_replaced_all_committed_records() {
 }
 
 #[test]
+fn a_candidate_that_has_lost_its_own_vote_may_vote_for_another() {
+    let outcome = QuorumRun { steps: QUORUM_STEPS, mutant: None }.run(1_513, &mut Trace::on(0));
+    assert_eq!(outcome.err(), None);
+}
+
+#[test]
 fn a_seed_is_deterministic() {
     let hash = |seed| {
         let mut trace = Trace::on(0);

@@ -60,6 +60,16 @@ impl History {
         Err(format!("DoubleVote: {voter:?} votes for {candidate:?} in epoch {epoch}, after {first:?}"))
     }
 
+    /// Drops the votes that a node which loses fsynced writes has cast for itself without winning. No other node has counted
+    /// them, and the candidacy is lost with them, so nobody can tell it of those epochs.
+    pub(super) fn forget_candidacies(&mut self, voter: ReplicaKey) {
+        for (epoch, votes) in &mut self.votes {
+            if votes.get(&voter) == Some(&voter) && self.leaders.get(epoch) != Some(&voter) {
+                votes.remove(&voter);
+            }
+        }
+    }
+
     /// Checks that an epoch has one leader (`NeverTwoLeadersInSameEpoch`) elected by a majority (`ValidVotesRecv`),
     /// with everything that older epochs have committed (`LeaderCompleteness`). It may lack records of newer epochs,
     /// if it learns late that it was elected.

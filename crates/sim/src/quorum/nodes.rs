@@ -326,6 +326,7 @@ impl Quorum {
         let lost = std::mem::replace(&mut node.disk, Disk::new(earlier));
         self.lost.push((node.key(), lost.synced().clone()));
         node.lost_writes = true;
+        Rc::make_mut(&mut self.history).forget_candidacies(node.key());
         trace.note(now_ms, format_args!("n{id} goes back to {:?}", Outline(node)));
     }
 
