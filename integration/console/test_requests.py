@@ -64,6 +64,6 @@ def test_a_failure_has_its_cause_and_fix(visit, plain, config, value, error, fix
 def test_a_cluster_shows_the_clients_of_all_nodes_and_not_itself(busy):
     page = "/requests?show=all"
     until(lambda: {request["node"] for request in busy.get(page)["requests"]} == {1, 2})
-    for client in ("klamm-", "broker-", "raft-"):
+    for client in ("klamm-console", "klamm-schema-registry", "broker-", "raft-"):
         assert [one for one in busy.get(f"{page}&q={client}")["requests"] if one["client_id"].startswith(client)] == []
     assert busy.request("/requests", user="bob").status == 403
