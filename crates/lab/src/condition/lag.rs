@@ -78,6 +78,8 @@ async fn unfinished(
 
     match row.lag {
         Some(lag) if row.end.is_some() => Ok(lag),
+        // A commit beyond the end covers every record.
+        None if row.end.is_some() && row.committed > row.end => Ok(0),
         _ => Err(Failure::Failed(format!("the leader of {} does not respond", extent.partition))),
     }
 }
