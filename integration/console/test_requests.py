@@ -8,7 +8,7 @@ from playwright.sync_api import expect
 
 @pytest.fixture(scope="module")
 def plain():
-    """A broker without the lab, which would record requests by itself."""
+    """A broker without the lab, which would record requests automatically."""
     options = ["--topic", "orders", "--override", "group.initial.rebalance.delay.ms=0"]
     with started(*options, "--override", "message.max.bytes=2000") as node:
         yield node

@@ -75,7 +75,7 @@ pub(super) struct Position {
     is_assigned: bool,
     /// Time since which the partition has been assigned without a break.
     assigned_since_ms: Option<MonotonicMs>,
-    /// True if the last member has left because it hangs. The wait then goes on without it.
+    /// True if the last member has left because it hangs. The wait then continues without it.
     is_abandoned: bool,
     restarts: Restarts,
     is_restarting: bool,
@@ -159,7 +159,7 @@ impl Position {
             return;
         };
 
-        // A consumer whose commit is before the log chooses where it goes on, as it does without a commit.
+        // A consumer whose commit is before the log chooses where it resumes, as it does without a commit.
         let is_deleted = observation.log.or(self.log).is_some_and(|log| commit.offset < log.start);
         let chooser = observation
             .owner
@@ -222,7 +222,7 @@ impl Position {
     /// Where the group stands, which may be outside of the log.
     fn offset(&self) -> Option<Offset> {
         let Some(commit) = self.commit else { return self.origin.offset };
-        // Going on at the start of the log is no move.
+        // Resuming at the start of the log is no move.
         let skipped_to = self.origin.offset.filter(|offset| self.log.is_some_and(|log| *offset > log.start));
         Some(commit.position()).max(skipped_to)
     }

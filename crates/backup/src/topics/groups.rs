@@ -39,7 +39,7 @@ struct Translated {
 }
 
 impl Translated {
-    /// Returns the offset at which a group with the `current` one goes on. Without a valid offset, it might begin at the end.
+    /// Returns the offset at which a group with the `current` one resumes. Without a valid offset, it might begin at the end.
     fn resume_at(&self, current: Option<Offset>) -> Offset {
         let reached = current.unwrap_or(self.log_start).max(self.log_start);
         if reached == self.log_start && !self.has_newer_records { self.offset } else { reached }
@@ -120,7 +120,7 @@ impl Positions {
                 resumed.push(name.to_string());
             } else {
                 report.warnings.push(format!(
-                    "group {name} was not moved past other records of {topic}, and goes on at {}. In the restored \
+                    "group {name} was not moved past other records of {topic}, and resumes at {}. In the restored \
                      records, it had reached {}.",
                     show(&elsewhere),
                     show(&positions)
