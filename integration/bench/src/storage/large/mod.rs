@@ -31,7 +31,9 @@ const DISK_BYTES: u64 = 4_000 * GB;
 const PARTITIONS: i32 = 12;
 /// The scrub would find the discarded values.
 const NO_SCRUB: &str = "klamm.log.scrub.interval.ms=0";
-/// Bytes that each step writes to the topic with retention, unless the step is smaller.
+/// Sizes at which the store is measured, in percent of its final size. Each adds a minute of waiting for a quiet store.
+const STEP_PERCENTS: [u64; 6] = [5, 20, 40, 60, 80, 100];
+/// Bytes that each step writes to the topic with retention, unless the first step is smaller.
 const EXPIRING_BYTES_MAX: u64 = 3 * GB;
 /// Retention keeps this fraction of them: 1/5.
 const RETAINED_PART: u64 = 5;
@@ -64,9 +66,6 @@ pub struct LargeStoreOptions {
     /// Final size of the store, in gigabytes
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     gb: u64,
-    /// Number of sizes at which the store is measured
-    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=20))]
-    steps: u64,
     /// Sizes of a batch, in kilobytes. Each gets its own store
     #[arg(long, value_delimiter = ',', default_value = "1000,16", value_name = "KB")]
     #[arg(value_parser = clap::value_parser!(u16).range(2..=1_000))]
@@ -74,6 +73,13 @@ pub struct LargeStoreOptions {
     /// Gigabytes of memory that the tmpfs may take before the run fails
     #[arg(long, default_value_t = 12, value_name = "GB", value_parser = clap::value_parser!(u64).range(1..=4_000))]
     memory_gb: u64,
+}
+
+impl LargeStoreOptions {
+    /// Size of the store after each step.
+    fn step_sizes(&self) -> [u64; STEP_PERCENTS.len()] {
+        STEP_PERCENTS.map(|percent| self.gb * GB * percent / 100)
+    }
 }
 
 /// Cost of a load, with the flushes, compactions and deletions after it.
@@ -123,7 +129,8 @@ struct GrowingStore {
     kept: Topic,
     /// Has retention. Its files stay intact, as the store rewrites some of them.
     expiring: Topic,
-    step_bytes: u64,
+    /// Bytes that each step writes to `expiring`.
+    expiring_bytes: u64,
     memory_bytes_max: u64,
     stored_bytes: u64,
 }
@@ -137,9 +144,8 @@ impl GrowingStore {
             .with_properties(&[NO_SCRUB]);
         server.start()?;
 
-        let step_bytes = options.gb * GB / options.steps;
-        let retained =
-            step_bytes.min(EXPIRING_BYTES_MAX) / RETAINED_PART / u64::from(PARTITIONS.unsigned_abs());
+        let expiring_bytes = options.step_sizes()[0].min(EXPIRING_BYTES_MAX);
+        let retained = expiring_bytes / RETAINED_PART / u64::from(PARTITIONS.unsigned_abs());
         let retention = retained.to_string();
         let segment = (retained / 2).max(1 << 20).to_string();
         let configs = [("retention.bytes", retention.as_str()), ("segment.bytes", segment.as_str())];
@@ -153,16 +159,16 @@ impl GrowingStore {
             produce: Produce { batch_bytes: usize::from(batch_kb) * 1_000, ..Produce::USUAL },
             kept,
             expiring,
-            step_bytes,
+            expiring_bytes,
             memory_bytes_max: options.memory_gb * GB,
             stored_bytes: 0,
         })
     }
 
-    fn step(&mut self) -> io::Result<Step> {
+    fn step(&mut self, size: u64) -> io::Result<Step> {
         // Flushes the metadata log, so that it shares no file with values that are discarded.
         Watch::new(&self.server)?.until_quiet()?;
-        let filling = self.fill()?;
+        let filling = self.fill_to(size)?;
         let with_retention = self.write_with_retention()?;
 
         let cpu_before = self.cpu_s()?;
@@ -191,11 +197,11 @@ impl GrowingStore {
         })
     }
 
-    /// Adds a step's bytes to the store, and discards their values meanwhile.
-    fn fill(&mut self) -> io::Result<WriteCost> {
+    /// Fills the store up to this size, and discards the new values meanwhile.
+    fn fill_to(&mut self, size: u64) -> io::Result<WriteCost> {
         let cpu_before = self.cpu_s()?;
         let broker = self.server.broker()?;
-        let limit = Limit::new(LOAD_SECONDS, self.step_bytes);
+        let limit = Limit::new(LOAD_SECONDS, size.saturating_sub(self.stored_bytes));
         self.blob_files.spare_existing()?;
 
         let produce = self.produce;
@@ -231,7 +237,7 @@ impl GrowingStore {
 
     fn write_with_retention(&self) -> io::Result<WriteCost> {
         let cpu_before = self.cpu_s()?;
-        let limit = Limit::new(LOAD_SECONDS, self.step_bytes.min(EXPIRING_BYTES_MAX));
+        let limit = Limit::new(LOAD_SECONDS, self.expiring_bytes);
         let shown = self.produce.run(&self.server.broker()?, &self.expiring, || limit)?;
         self.expiring.verify_retention(&self.server.bootstrap())?;
         self.cost_since(cpu_before, &shown)
@@ -288,8 +294,8 @@ fn measure(
     steps: &mut Vec<Step>,
 ) -> io::Result<Deletion> {
     let mut store = GrowingStore::start(setup, options, batch_kb)?;
-    for _ in 0..options.steps {
-        let step = store.step()?;
+    for size in options.step_sizes() {
+        let step = store.step(size)?;
         eprintln!("batches of {batch_kb} KB: {}", report::row(&step, steps.first().unwrap_or(&step)));
         steps.push(step);
     }

@@ -75,6 +75,7 @@ pub(super) fn document(circumstances: &str, all: &[Series]) -> String {
          - Each step fills a topic of {PARTITIONS} partitions with 1 KB records, from two idempotent producers. The values in its blob files are\n  \
          discarded by punching holes, so the files, keys and metadata are those of a large store. Disk speed and reads are not measured.\n\
          - Each step then writes up to {} GB to a second topic, of which retention keeps 1/{RETAINED_PART}.\n\
+         - The figures for filling are averages since the previous row.\n\
          - CPU includes the flushes, compactions and deletions after a load. The idle broker is measured for {} s.\n\
          - A start ends with the first Metadata response. The kill hits an idle broker.\n",
         EXPIRING_BYTES_MAX / GB,
