@@ -102,6 +102,8 @@ impl MemtableUsage {
 #[derive(Clone, Copy, Debug)]
 struct FullMemtable {
     full_since: Instant,
+    /// Its size, which later memtables need not have.
+    bytes: usize,
     /// Largest number of full memtables since then.
     longest_backlog: u32,
     /// False if it is flushed early, because of its age.
@@ -119,6 +121,8 @@ struct RecentWrites {
 #[derive(Debug, Default)]
 pub(crate) struct WriteThrottle {
     memtables: MemtableUsage,
+    /// Size of the active memtable: the present one, or more if it was filled further before that was lowered.
+    active_size: usize,
     /// Start of the running flush.
     flushing_since: Option<Instant>,
     paused_until: Option<Instant>,
@@ -207,15 +211,17 @@ impl WriteThrottle {
             self.flush_time = (now - last_flushed.full_since) / last_flushed.longest_backlog;
             self.is_slow = self.flush_time > SLOW_FLUSH;
             if last_flushed.is_filled {
-                self.quick_flush_bytes = Some(quick_flush_bytes(self.memtables.bytes_each, self.flush_time));
+                self.quick_flush_bytes = Some(quick_flush_bytes(last_flushed.bytes, self.flush_time));
             }
             flush_began = now;
         }
         self.is_slow |= now - flush_began > SLOW_FLUSH * memtables.full.max(1);
 
         let is_filled = self.memtables.active_bytes + written_bytes >= self.memtables.bytes_each / 4 * 3;
-        self.waiting
-            .resize(memtables.full as usize, FullMemtable { full_since: now, longest_backlog: 1, is_filled });
+        let bytes = self.active_size.max(memtables.bytes_each);
+        let newly_full = FullMemtable { full_since: now, bytes, longest_backlog: 1, is_filled };
+        self.waiting.resize(memtables.full as usize, newly_full);
+        self.active_size = memtables.active_bytes.clamp(memtables.bytes_each, bytes);
         for memtable in &mut self.waiting {
             memtable.longest_backlog = memtable.longest_backlog.max(memtables.full);
         }
@@ -239,7 +245,11 @@ impl WriteThrottle {
         let backlog_time = if is_clustered { BACKLOG_IN_CLUSTER } else { BACKLOG_ALONE };
         let bytes_each = self.memtables.bytes_each;
         let count_for_load = self.load * backlog_time.div_duration_f64(LOAD_WINDOW) / bytes_each as f64;
-        (MEMTABLES..=resized_count(self.budget, bytes_each))
+
+        // Memtables of an earlier, larger size take their memory until they are flushed.
+        let sizes = self.waiting.iter().map(|memtable| memtable.bytes);
+        let largest = sizes.fold(self.active_size.max(bytes_each), usize::max);
+        (MEMTABLES..=resized_count(self.budget, largest))
             .rfind(|count| *count <= self.floor || f64::from(*count) <= count_for_load)
             .unwrap_or(MEMTABLES)
     }
@@ -370,6 +380,44 @@ mod tests {
             throttle.observe(8_000 * MB, memtables, Instant::now());
             assert_eq!(throttle.limit(false), expected, "{each_mb} of {budget_mb} MB");
         }
+    }
+
+    #[test]
+    fn large_memtables_count_against_the_budget_until_they_are_flushed() {
+        let mut throttle = WriteThrottle::default();
+        throttle.set_budget(8);
+        let now = Instant::now();
+        for (full, active_mb, each_mb, expected) in [
+            (0, 40, 42, 3),
+            (1, 40, 42, 3),
+            // The size shrinks, and the next write ends the active memtable.
+            (1, 40, 16, 3),
+            (2, 1, 16, 3),
+            (1, 2, 16, 3),
+            (0, 3, 16, 8),
+            // The last write to a memtable may exceed its size.
+            (0, 30, 16, 8),
+            (1, 1, 16, 8),
+        ] {
+            let memtables =
+                MemtableUsage { full, active_bytes: active_mb * MB, bytes_each: each_mb * MB, limit: 3 };
+            throttle.observe(8_000 * MB, memtables, now);
+            assert_eq!(throttle.limit(false), expected, "{full} full, {active_mb} of {each_mb} MB");
+        }
+    }
+
+    #[test]
+    fn a_flush_is_judged_by_the_size_of_its_own_memtable() {
+        let mut throttle = WriteThrottle::default();
+        let start = Instant::now();
+        let flushing = MemtableUsage { full: 1, ..MemtableUsage::default() };
+        let enlarged = MemtableUsage { bytes_each: 42 * MB, ..flushing };
+
+        throttle.observe(MEMTABLE_BYTES, flushing, start);
+        throttle.observe(0, enlarged, start);
+        throttle.observe(0, MemtableUsage { full: 0, ..enlarged }, start + Duration::from_millis(400));
+
+        assert_eq!(throttle.memtable_limits().quick_flush_bytes.map(|bytes| bytes / MB), Some(19));
     }
 
     #[test]
