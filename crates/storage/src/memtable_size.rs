@@ -25,7 +25,7 @@ pub(crate) struct MemtableLimits {
 
 #[derive(Debug, Default)]
 pub(crate) struct MemtableSizer {
-    /// Last time at which the size had to be small, although the store was large.
+    /// Last time at which the size could not grow.
     limited_at: Option<Instant>,
 }
 
@@ -38,16 +38,30 @@ impl MemtableSizer {
 
         let Some(quick_flush_bytes) = limits.quick_flush_bytes else { return bytes };
 
-        let large_bytes =
-            (limits.budget_bytes / MEMTABLES as usize).clamp(MEMTABLE_BYTES, MEMTABLE_BYTES_MAX);
-        if blob_files < LARGE_STORE_FILES || large_bytes > quick_flush_bytes || large_bytes < bytes {
+        let allowed_bytes = if blob_files < LARGE_STORE_FILES {
+            MEMTABLE_BYTES
+        } else {
+            largest_size(limits.budget_bytes, quick_flush_bytes)
+        };
+        if allowed_bytes <= bytes {
             self.limited_at = Some(now);
-            return MEMTABLE_BYTES;
+            return allowed_bytes;
         }
 
         let has_settled = self.limited_at.is_none_or(|limited_at| now - limited_at >= GROWTH_DELAY);
-        if has_settled { large_bytes } else { bytes }
+        if has_settled { allowed_bytes } else { bytes }
     }
+}
+
+/// Largest size that fits into the budget, and that the disk flushes quickly.
+fn largest_size(budget_bytes: usize, quick_flush_bytes: usize) -> usize {
+    let affordable_bytes = (budget_bytes / MEMTABLES as usize).clamp(MEMTABLE_BYTES, MEMTABLE_BYTES_MAX);
+    if affordable_bytes <= quick_flush_bytes {
+        return affordable_bytes;
+    }
+
+    // Rounded, so that the size does not follow every change of the disk's speed.
+    (quick_flush_bytes / MEMTABLE_BYTES).max(1) * MEMTABLE_BYTES
 }
 
 #[cfg(test)]
@@ -66,7 +80,9 @@ mod tests {
             (4_095, 2_048, 500, 16),
             (50_000, 0, 500, 16),
             (50_000, 48, 500, 16),
-            (50_000, 128, 40, 16),
+            (50_000, 128, 31, 16),
+            (50_000, 128, 40, 32),
+            (50_000, 192, 50, 48),
             (4_096, 128, 500, 42),
             (50_000, 96, 500, 32),
             (50_000, 2_048, 500, 64),
@@ -98,8 +114,9 @@ mod tests {
             (60, 9_000, 192, 500, 16),
             (61, 9_000, 192, 500, 64),
             // The disk fills up, which lowers the budget.
-            (62, 9_000, 96, 500, 16),
-            (122, 9_000, 96, 500, 32),
+            (62, 9_000, 96, 500, 32),
+            (121, 9_000, 192, 500, 32),
+            (122, 9_000, 192, 500, 64),
             // Most records are deleted.
             (123, 100, 192, 500, 16),
         ] {
