@@ -404,6 +404,11 @@ impl MetadataHandle {
         self.shared.counters.status(self.is_active(), applied, self.clock.now_ms())
     }
 
+    /// Number of the errors in [`Self::status`] that no retry has repaired.
+    pub fn unrepaired_errors(&self) -> i64 {
+        self.shared.counters.unrepaired_errors()
+    }
+
     /// Advertised listeners of this node's controller.
     pub fn controller_endpoints(&self) -> &[AdvertisedEndpoint] {
         &self.controller_endpoints

@@ -13,6 +13,8 @@ pub(crate) struct MetadataCounters {
     pub load_errors: AtomicI64,
     /// Images that could not be applied to the logs.
     pub apply_errors: AtomicI64,
+    /// Those of them after which the whole image was applied again.
+    pub repaired_apply_errors: AtomicI64,
     /// Offset of the last record that was loaded, published or not.
     pub loaded: AtomicI64,
     /// Timestamp of the last batch that was loaded, on the clock of the node that wrote it.
@@ -48,6 +50,13 @@ pub struct MetadataStatus {
 }
 
 impl MetadataCounters {
+    /// Number of records and images whose changes the node still lacks.
+    pub fn unrepaired_errors(&self) -> i64 {
+        // Read first, so that it cannot exceed the total.
+        let repaired = self.repaired_apply_errors.load(Relaxed);
+        self.load_errors.load(Relaxed) + self.apply_errors.load(Relaxed) - repaired
+    }
+
     /// Computes the state for a published offset, at this time of the wall clock.
     pub fn status(&self, is_active: bool, applied: Offset, now_ms: TimestampMs) -> MetadataStatus {
         let applied_timestamp_ms = self.last_timestamp_ms.load(Relaxed);

@@ -342,6 +342,10 @@ impl MetadataFollowerTask {
             publisher.reconcile(&image, &shared.broker_config())?;
             // Coordinators have skipped the partitions whose logs were missing.
             shared.notify_listeners(&image, &image, &MetadataDelta::default().with_all_topics(&image));
+
+            // No publication runs meanwhile, so the image covers all that have failed.
+            let counters = &shared.counters;
+            counters.repaired_apply_errors.store(counters.apply_errors.load(Relaxed), Relaxed);
             Ok(())
         })))
     }

@@ -299,3 +299,22 @@ async fn an_image_that_could_not_be_applied_is_retried_after_later_ones() {
     node.assert_serves();
     assert_eq!((received.try_recv().unwrap(), node.follow.reconcile_at_ms), (vec![OLD, NEW], None));
 }
+
+#[tokio::test]
+async fn a_retry_repairs_the_errors_of_images_but_not_those_of_records() {
+    let mut node = Restart::new(Some(2)).await;
+    node.commit(&[topic("t", NEW), replica(NEW, 1)]).await;
+    let shared = Arc::clone(&node.follow.shared);
+
+    node.follow.handle_publication_result(Err(StorageError::Write("no space".to_owned())));
+    node.commit(&[topic("other", OLD)]).await;
+    assert_eq!(shared.counters.unrepaired_errors(), 1);
+
+    node.follow.reconcile().unwrap().await.unwrap().unwrap();
+    assert_eq!(shared.counters.unrepaired_errors(), 0);
+    assert_eq!(shared.counters.apply_errors.load(Relaxed), 1, "the metric is a counter");
+
+    node.follow.record_failed(&"unknown topic");
+    node.follow.reconcile().unwrap().await.unwrap().unwrap();
+    assert_eq!(shared.counters.unrepaired_errors(), 1);
+}

@@ -440,8 +440,7 @@ fn add_membership_problems(broker: &BrokerHandles, problems: &mut Vec<Classified
         ));
     }
 
-    let status = broker.metadata.status();
-    let errors = status.load_errors + status.apply_errors;
+    let errors = broker.metadata.unrepaired_errors();
     if errors > 0 {
         problems.push(ProblemKind::MetadataErrors.found(
             format!("The node could not load or apply {errors} of the changes to the metadata."),
