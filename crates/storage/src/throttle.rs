@@ -217,8 +217,8 @@ impl WriteThrottle {
         }
         self.is_slow |= now - flush_began > SLOW_FLUSH * memtables.full.max(1);
 
-        let is_filled = self.memtables.active_bytes + written_bytes >= self.memtables.bytes_each / 4 * 3;
         let bytes = self.active_size.max(memtables.bytes_each);
+        let is_filled = self.memtables.active_bytes + written_bytes >= bytes / 4 * 3;
         let newly_full = FullMemtable { full_since: now, bytes, longest_backlog: 1, is_filled };
         self.waiting.resize(memtables.full as usize, newly_full);
         self.active_size = memtables.active_bytes.clamp(memtables.bytes_each, bytes);
@@ -418,6 +418,20 @@ mod tests {
         throttle.observe(0, MemtableUsage { full: 0, ..enlarged }, start + Duration::from_millis(400));
 
         assert_eq!(throttle.memtable_limits().quick_flush_bytes.map(|bytes| bytes / MB), Some(19));
+    }
+
+    #[test]
+    fn a_memtable_that_is_enlarged_and_flushed_early_says_nothing_about_the_disk() {
+        let mut throttle = WriteThrottle::default();
+        let start = Instant::now();
+        let active = MemtableUsage { active_bytes: 13 * MB, ..MemtableUsage::default() };
+        let enlarged = MemtableUsage { bytes_each: 42 * MB, ..MemtableUsage::default() };
+
+        throttle.observe(13 * MB, active, start);
+        throttle.observe(0, MemtableUsage { full: 1, ..enlarged }, start);
+        throttle.observe(0, enlarged, start + Duration::from_millis(400));
+
+        assert_eq!(throttle.memtable_limits().quick_flush_bytes, None);
     }
 
     #[test]
