@@ -98,6 +98,25 @@ fn records_are_deleted_although_another_leader_is_unreachable() {
 }
 
 #[test]
+fn produce_names_the_oversized_line_and_writes_only_the_earlier_ones() {
+    let broker = Klamm::spawn(&[]);
+    // 30,000 lines take several reads of standard input.
+    for (topic, options, earlier_lines) in [("first", "", 0), ("late", "", 30_000), ("sync", "--sync", 2)] {
+        let input = format!("seq {earlier_lines}; seq -s x 100; echo later");
+        let line =
+            format!("klamm produce {topic} {options} --command-property max.request.size=200 < <({input})");
+
+        let (is_ok, _, error) = run(&broker, &line);
+        assert!(!is_ok, "{line}");
+        assert!(error.contains(&format!("Could not write line {}: ", earlier_lines + 1)), "{line}: {error}");
+        assert!(error.contains("Neither it nor a later line was sent."), "{line}: {error}");
+
+        let (_, offsets, _) = run(&broker, &format!("klamm get-offsets --topic {topic}"));
+        assert_eq!(offsets.trim(), format!("{topic}:0:{earlier_lines}"));
+    }
+}
+
+#[test]
 fn likely_mistakes_are_refused_with_the_right_form() {
     let broker = Klamm::spawn(&[]);
     for (line, tip) in [

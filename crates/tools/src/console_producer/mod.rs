@@ -263,15 +263,15 @@ impl LineRecordReader {
                 Ok(_) => schemas.encode(&mut record).await.map_err(|error| error.to_string()),
                 Err(error) => Err(format!("{error}. Convert the input to UTF-8")),
             };
-            encoded.map_err(|error| {
-                let number = self.lines.line_number();
-                Failure::Failed(format!(
-                    "Could not write line {number}: {error}\nNeither it nor a later line was sent."
-                ))
-            })?;
+            encoded.map_err(|error| refused_line(self.lines.line_number(), &error))?;
         }
         Ok(record)
     }
+}
+
+/// The error of a line at which the tool ends.
+fn refused_line(number: u64, cause: &str) -> Failure {
+    Failure::Failed(format!("Could not write line {number}: {cause}\nNeither it nor a later line was sent."))
 }
 
 impl Tool for Options {
@@ -335,8 +335,9 @@ impl LineProducer<'_> {
     async fn send_lines(&mut self) -> Result<(), Failure> {
         let mut records = VecDeque::new();
         if self.reader.schemas.is_none() && !self.options.sync {
+            let first_line = self.reader.lines.line_number() + 1;
             let parsed = self.reader.lines.parse_all(&mut self.lines, &mut records);
-            self.send(&mut records).await?;
+            self.send(&mut records, first_line).await?;
             return parsed;
         }
 
@@ -345,7 +346,7 @@ impl LineProducer<'_> {
                 continue;
             }
             records.push_back(self.reader.read(line).await?);
-            self.send(&mut records).await?;
+            self.send(&mut records, self.reader.lines.line_number()).await?;
             if self.options.sync {
                 self.flush().await?;
             }
@@ -353,7 +354,9 @@ impl LineProducer<'_> {
         Ok(())
     }
 
-    async fn send(&mut self, records: &mut VecDeque<ProducerRecord>) -> Result<(), Failure> {
+    /// Sends the records of consecutive lines, of which the first has the number `first_line`.
+    async fn send(&mut self, records: &mut VecDeque<ProducerRecord>, first_line: u64) -> Result<(), Failure> {
+        let end_line = first_line + records.len() as u64;
         while !records.is_empty() {
             let (producer, _) = match &mut self.open {
                 Some(open) => open,
@@ -365,6 +368,10 @@ impl LineProducer<'_> {
             };
             match producer.send_all(records).await {
                 Err(failure) if failure.code() == Some(ErrorCode::MessageTooLarge) => {
+                    if self.options.ends_at_loss() {
+                        return Err(refused_line(end_line - records.len() as u64, &failure.to_string()));
+                    }
+
                     let ProducerRecord { key, value, .. } = records.pop_front().unwrap_or_default();
                     self.options.lose(key.as_ref(), value.as_ref(), &failure)?;
                 }
@@ -404,9 +411,14 @@ impl Options {
         ))
     }
 
+    /// True if the first record that is not written ends the tool.
+    fn ends_at_loss(&self) -> bool {
+        self.sync || self.is_strict
+    }
+
     /// Reports a record that was not written.
     fn lose(&self, key: Option<&Bytes>, value: Option<&Bytes>, failure: &Failure) -> Result<(), Failure> {
-        if self.sync || self.is_strict {
+        if self.ends_at_loss() {
             return Err(self.explain(failure.clone()));
         }
 
