@@ -12,6 +12,7 @@ pub struct LineSplitter {
     /// Length of the part of that line that is known to have no line break.
     searched: usize,
     is_after_return: bool,
+    has_lone_return: bool,
     has_ended: bool,
 }
 
@@ -33,6 +34,7 @@ impl LineSplitter {
         if self.is_after_return && first == b'\n' {
             self.start += 1;
         }
+        self.has_lone_return |= self.is_after_return && first != b'\n';
         self.is_after_return = false;
 
         let rest = &self.buffer[self.start..];
@@ -51,6 +53,11 @@ impl LineSplitter {
         }
         self.searched = rest.len();
         None
+    }
+
+    /// True if a line has followed a `\r` without a `\n`, which Unix tools do not count as a line break.
+    pub fn has_lone_return(&self) -> bool {
+        self.has_lone_return
     }
 
     /// Length of the line that has not ended yet, once all others are taken.
@@ -99,6 +106,22 @@ mod tests {
             splitter.end();
             take_all(&mut splitter, &mut lines);
             assert_eq!(lines, ["a", "", "ü", "b", "", &long, &long, "last"].map(str::as_bytes), "{size}");
+        }
+    }
+
+    #[test]
+    fn a_return_is_lone_unless_a_line_feed_follows_in_any_chunk() {
+        for (input, expected) in
+            [("a\nb\n", false), ("a\r\nb\r\n", false), ("a\rb\n", true), ("a\r\r\nb", true)]
+        {
+            for size in 1..=input.len() {
+                let mut splitter = LineSplitter::default();
+                for chunk in input.as_bytes().chunks(size) {
+                    splitter.push(chunk);
+                    take_all(&mut splitter, &mut Vec::new());
+                }
+                assert_eq!(splitter.has_lone_return(), expected, "{input:?} in chunks of {size}");
+            }
         }
     }
 

@@ -117,11 +117,29 @@ fn produce_names_the_oversized_line_and_writes_only_the_earlier_ones() {
 }
 
 #[test]
+fn produce_reports_the_loss_of_an_earlier_line_instead_of_a_later_error() {
+    let broker = Klamm::spawn(&[]);
+    assert!(run(&broker, "klamm topics --create --topic t --config max.message.bytes=200").0);
+
+    // The broker refuses the first line, which lingers until the second one has ended the tool.
+    let options = "--timeout 600000 --property parse.key=true --command-property max.request.size=1000";
+    for second_line in ["echo no key", "echo -e \"k\\t$(seq -s x 500)\""] {
+        let input = format!("echo -e \"k\\t$(seq -s x 100)\"; {second_line}");
+        let (is_ok, _, error) = run(&broker, &format!("klamm produce t {options} < <({input})"));
+        assert!(!is_ok && error.contains("Not all lines were acknowledged"), "{second_line}: {error}");
+    }
+
+    let (is_ok, _, error) = run(&broker, "klamm produce t --sync < <(echo a; seq -s x 100)");
+    assert!(!is_ok && error.contains("line 2: topic t: "), "{error}");
+}
+
+#[test]
 fn likely_mistakes_are_refused_with_the_right_form() {
     let broker = Klamm::spawn(&[]);
     for (line, tip) in [
         ("topics create t", "use --create"),
         ("produce t --command-property max.request.size=100 < <(seq -s x 100)", "max.request.size"),
+        ("produce t --property parse.key=true < <(printf 'k\\ta\\rb\\n')", "carriage returns"),
         ("topics --describe t", "such as --topic"),
         ("topics --list --user a:b", "file of --command-config"),
         ("produce a,b <<< x", "topic a,b: "),

@@ -223,7 +223,8 @@ impl Options {
             let copied = writer.copy(&stopping).await;
             // Lines that were read before an error are written too.
             let flushed = writer.flush().await;
-            copied.and(flushed)
+            // Their loss takes precedence, or the user would resume at the line of the other error.
+            flushed.and(copied)
         };
         exit_by(supervise(&stopping, write).await?)
     }
@@ -331,8 +332,19 @@ impl LineProducer<'_> {
         Ok(())
     }
 
-    /// Sends the complete lines.
+    /// Sends the complete lines, and explains a line number that differs from that of Unix tools.
     async fn send_lines(&mut self) -> Result<(), Failure> {
+        let sent = self.parse_and_send().await;
+        if sent.is_err() && self.lines.has_lone_return() {
+            klamm_command::warn(
+                "the input has carriage returns without a line feed. Each ends a line, so line numbers are higher \
+                 than those of sed and tail.",
+            );
+        }
+        sent
+    }
+
+    async fn parse_and_send(&mut self) -> Result<(), Failure> {
         let mut records = VecDeque::new();
         if self.reader.schemas.is_none() && !self.options.sync {
             let first_line = self.reader.lines.line_number() + 1;
@@ -346,9 +358,10 @@ impl LineProducer<'_> {
                 continue;
             }
             records.push_back(self.reader.read(line).await?);
-            self.send(&mut records, self.reader.lines.line_number()).await?;
+            let number = self.reader.lines.line_number();
+            self.send(&mut records, number).await?;
             if self.options.sync {
-                self.flush().await?;
+                self.flush().await.map_err(|failure| failure.about(&format!("line {number}")))?;
             }
         }
         Ok(())
@@ -418,8 +431,15 @@ impl Options {
 
     /// Reports a record that was not written.
     fn lose(&self, key: Option<&Bytes>, value: Option<&Bytes>, failure: &Failure) -> Result<(), Failure> {
-        if self.ends_at_loss() {
+        if self.sync {
             return Err(self.explain(failure.clone()));
+        }
+        if self.is_strict {
+            return Err(Failure::Failed(format!(
+                "{}\nNot all lines were acknowledged, and later ones may have been written. With --sync, no line is sent \
+                 after one has failed.",
+                self.explain(failure.clone())
+            )));
         }
 
         let size = |bytes: Option<&Bytes>| match bytes {
