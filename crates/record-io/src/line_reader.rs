@@ -33,6 +33,7 @@ pub struct LineReader {
     null_marker: Option<String>,
     ignores_errors: bool,
     line_number: u64,
+    first_non_utf8_line: Option<u64>,
 }
 
 fn fail<T>(text: String) -> Result<T, Failure> {
@@ -83,12 +84,18 @@ impl LineReader {
             null_marker,
             ignores_errors: lenient_flag(properties, "ignore.error", false)?,
             line_number: 0,
+            first_non_utf8_line: None,
         })
     }
 
     /// Number of the line that was parsed last.
     pub fn line_number(&self) -> u64 {
         self.line_number
+    }
+
+    /// Number of the first line in which [`Self::parse`] has replaced bytes.
+    pub fn first_non_utf8_line(&self) -> Option<u64> {
+        self.first_non_utf8_line
     }
 
     /// Counts a line instead of parsing it, unless it stands for a tombstone.
@@ -115,7 +122,10 @@ impl LineReader {
         // The lossy conversion is several times slower, even for valid text.
         match str::from_utf8(line) {
             Ok(text) => self.parse_text(text),
-            Err(_) => self.parse_text(&String::from_utf8_lossy(line)),
+            Err(_) => {
+                self.first_non_utf8_line.get_or_insert(self.line_number + 1);
+                self.parse_text(&String::from_utf8_lossy(line))
+            }
         }
     }
 

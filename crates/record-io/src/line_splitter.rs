@@ -12,7 +12,8 @@ pub struct LineSplitter {
     /// Length of the part of that line that is known to have no line break.
     searched: usize,
     is_after_return: bool,
-    has_lone_return: bool,
+    line_breaks: u64,
+    first_lone_return: Option<u64>,
     has_ended: bool,
 }
 
@@ -33,14 +34,16 @@ impl LineSplitter {
         let first = *self.buffer.get(self.start)?;
         if self.is_after_return && first == b'\n' {
             self.start += 1;
+        } else if self.is_after_return {
+            self.first_lone_return.get_or_insert(self.line_breaks);
         }
-        self.has_lone_return |= self.is_after_return && first != b'\n';
         self.is_after_return = false;
 
         let rest = &self.buffer[self.start..];
         if let Some(index) = find_line_break(&rest[self.searched..]) {
             let length = self.searched + index;
             self.is_after_return = rest[length] == b'\r';
+            self.line_breaks += 1;
             self.start += length + 1;
             self.searched = 0;
             return Some(&rest[..length]);
@@ -55,9 +58,9 @@ impl LineSplitter {
         None
     }
 
-    /// True if a line has followed a `\r` without a `\n`, which Unix tools do not count as a line break.
-    pub fn has_lone_return(&self) -> bool {
-        self.has_lone_return
+    /// Number of the first line that has ended with only `\r`, which Unix tools do not count as a line break.
+    pub fn first_lone_return(&self) -> Option<u64> {
+        self.first_lone_return
     }
 
     /// Length of the line that has not ended yet, once all others are taken.
@@ -112,7 +115,7 @@ mod tests {
     #[test]
     fn a_return_is_lone_unless_a_line_feed_follows_in_any_chunk() {
         for (input, expected) in
-            [("a\nb\n", false), ("a\r\nb\r\n", false), ("a\rb\n", true), ("a\r\r\nb", true)]
+            [("a\nb\n", None), ("a\r\nb\r\n", None), ("a\rb\rc", Some(1)), ("a\r\nb\r\r\nc", Some(2))]
         {
             for size in 1..=input.len() {
                 let mut splitter = LineSplitter::default();
@@ -120,7 +123,7 @@ mod tests {
                     splitter.push(chunk);
                     take_all(&mut splitter, &mut Vec::new());
                 }
-                assert_eq!(splitter.has_lone_return(), expected, "{input:?} in chunks of {size}");
+                assert_eq!(splitter.first_lone_return(), expected, "{input:?} in chunks of {size}");
             }
         }
     }

@@ -129,8 +129,23 @@ fn produce_reports_the_loss_of_an_earlier_line_instead_of_a_later_error() {
         assert!(!is_ok && error.contains("Not all lines were acknowledged"), "{second_line}: {error}");
     }
 
+    // Of several losses, the first is reported. A batch has 70 bytes more than its only value.
+    let (_, _, error) =
+        run(&broker, r"printf '%03000d\n%05000d\n%07000d\n' | klamm produce t --batch-size 1");
+    assert!(error.contains("3070 bytes"), "{error}");
+
     let (is_ok, _, error) = run(&broker, "klamm produce t --sync < <(echo a; seq -s x 100)");
-    assert!(!is_ok && error.contains("line 2: topic t: "), "{error}");
+    assert!(!is_ok && error.contains("Line 2 was not acknowledged"), "{error}");
+}
+
+#[test]
+fn produce_warns_once_of_input_that_is_not_utf8() {
+    let broker = Klamm::spawn(&[]);
+
+    let (is_ok, _, error) = run(&broker, r"klamm produce t < <(echo a; yes $'caf\xe9' | head -30000)");
+
+    assert!(is_ok && error.contains("line 2 is not UTF-8"), "{error}");
+    assert_eq!(error.matches("is not UTF-8").count(), 1, "{error}");
 }
 
 #[test]
@@ -139,7 +154,10 @@ fn likely_mistakes_are_refused_with_the_right_form() {
     for (line, tip) in [
         ("topics create t", "use --create"),
         ("produce t --command-property max.request.size=100 < <(seq -s x 100)", "max.request.size"),
-        ("produce t --property parse.key=true < <(printf 'k\\ta\\rb\\n')", "carriage returns"),
+        (
+            "produce t --property parse.key=true < <(printf 'k\\ta\\rb\\n')",
+            "line 1 ends with a carriage return",
+        ),
         ("topics --describe t", "such as --topic"),
         ("topics --list --user a:b", "file of --command-config"),
         ("produce a,b <<< x", "topic a,b: "),

@@ -24,6 +24,7 @@ use klamm_client::cluster::{Bootstrap, Cluster};
 use klamm_client::failure::Failure;
 use klamm_client::producer::{Delivery, Producer, ProducerConfig, ProducerRecord};
 use klamm_command::signals::{exit_by, supervise};
+use klamm_command::warn;
 use klamm_record_io::line_reader::LineReader;
 use klamm_record_io::line_splitter::LineSplitter;
 use schemas::{ProducerSchemas, take_requested_schemas, warn_of_unused_schemas};
@@ -217,6 +218,7 @@ impl Options {
             reader,
             lines: LineSplitter::default(),
             open: None,
+            first_loss: None,
         };
         let stopping = CancellationToken::new();
         let write = async {
@@ -275,6 +277,14 @@ fn refused_line(number: u64, cause: &str) -> Failure {
     Failure::Failed(format!("Could not write line {number}: {cause}\nNeither it nor a later line was sent."))
 }
 
+/// The error of a line that `--sync` has sent. After a timeout, the broker may have stored it.
+fn unacknowledged_line(number: u64, cause: &Failure) -> Failure {
+    Failure::Failed(format!(
+        "{cause}\nLine {number} was not acknowledged, and no later line was sent. Before you send it again, check \
+         whether it was written."
+    ))
+}
+
 impl Tool for Options {
     /// Like Kafka's script it reports records that are lost, and ends with exit code 0 all the same; with `--sync` it ends
     /// at the first one.
@@ -294,6 +304,8 @@ struct LineProducer<'a> {
     lines: LineSplitter,
     /// Opened by the first record, so that an empty input creates no topic.
     open: Option<(Producer, mpsc::UnboundedReceiver<Delivery>)>,
+    /// Error of the first delivery that has ended the tool.
+    first_loss: Option<Failure>,
 }
 
 impl LineProducer<'_> {
@@ -305,7 +317,7 @@ impl LineProducer<'_> {
             tokio::select! {
                 biased;
                 () = stopping.cancelled() => break,
-                Some(delivery) = delivered => self.options.settle(delivery)?,
+                Some(delivery) = delivered => self.settle(delivery)?,
                 chunk = chunks.recv() => {
                     let Some(chunk) = chunk else {
                         self.lines.end();
@@ -332,14 +344,27 @@ impl LineProducer<'_> {
         Ok(())
     }
 
-    /// Sends the complete lines, and explains a line number that differs from that of Unix tools.
+    /// Sends the complete lines, and warns of input that was not taken as a user would expect.
     async fn send_lines(&mut self) -> Result<(), Failure> {
+        let has_warned = self.reader.lines.first_non_utf8_line().is_some();
         let sent = self.parse_and_send().await;
-        if sent.is_err() && self.lines.has_lone_return() {
-            klamm_command::warn(
-                "the input has carriage returns without a line feed. Each ends a line, so line numbers are higher \
-                 than those of sed and tail.",
-            );
+
+        // Kafka's tool replaces the bytes silently, and a schema refuses them.
+        let warns_of_encoding = self.options.is_strict && self.reader.schemas.is_none() && !has_warned;
+        if warns_of_encoding && let Some(number) = self.reader.lines.first_non_utf8_line() {
+            warn(&format!(
+                "line {number} is not UTF-8. Invalid bytes in it and in later lines are replaced with U+FFFD. To keep \
+                 the text, convert the input to UTF-8."
+            ));
+        }
+
+        if sent.is_err()
+            && let Some(number) = self.lines.first_lone_return()
+        {
+            warn(&format!(
+                "line {number} ends with a carriage return without a line feed. Unlike sed and tail, this tool counts \
+                 each of those as a line break."
+            ));
         }
         sent
     }
@@ -361,7 +386,7 @@ impl LineProducer<'_> {
             let number = self.reader.lines.line_number();
             self.send(&mut records, number).await?;
             if self.options.sync {
-                self.flush().await.map_err(|failure| failure.about(&format!("line {number}")))?;
+                self.flush().await.map_err(|failure| unacknowledged_line(number, &failure))?;
             }
         }
         Ok(())
@@ -396,12 +421,17 @@ impl LineProducer<'_> {
 
     /// Waits for the outcome of all records that were sent.
     async fn flush(&mut self) -> Result<(), Failure> {
-        let Some((producer, deliveries)) = &mut self.open else { return Ok(()) };
+        let Some((producer, _)) = &mut self.open else { return Ok(()) };
         producer.flush().await;
-        while let Ok(delivery) = deliveries.try_recv() {
-            self.options.settle(delivery)?;
+        while let Some(delivery) = self.open.as_mut().and_then(|(_, deliveries)| deliveries.try_recv().ok()) {
+            self.settle(delivery)?;
         }
         Ok(())
+    }
+
+    /// Always fails with the first loss, as later ones may only be its consequence.
+    fn settle(&mut self, delivery: Delivery) -> Result<(), Failure> {
+        self.options.settle(delivery).map_err(|loss| self.first_loss.get_or_insert(loss).clone())
     }
 }
 
