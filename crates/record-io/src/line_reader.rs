@@ -179,7 +179,8 @@ impl LineReader {
         }
         let pair = |pair: &str| match pair.split_once(&self.headers_key_separator) {
             Some((key, _)) if self.is_null(key) => fail(format!(
-                "Header keys should not be equal to the null marker '{key}' as they can't be null"
+                "Header keys should not be equal to the null marker '{key}' as they can't be null (line number {})",
+                self.line_number
             )),
             Some((key, value)) => Ok((key.to_owned(), self.bytes(value))),
             None if self.ignores_errors => Ok((pair.to_owned(), None)),

@@ -32,10 +32,9 @@ impl LineSplitter {
     /// Takes the next complete line, without its line break.
     pub fn pop(&mut self) -> Option<&[u8]> {
         let first = *self.buffer.get(self.start)?;
+        self.first_lone_return = self.first_lone_return();
         if self.is_after_return && first == b'\n' {
             self.start += 1;
-        } else if self.is_after_return {
-            self.first_lone_return.get_or_insert(self.line_breaks);
         }
         self.is_after_return = false;
 
@@ -60,7 +59,9 @@ impl LineSplitter {
 
     /// Number of the first line that has ended with only `\r`, which Unix tools do not count as a line break.
     pub fn first_lone_return(&self) -> Option<u64> {
-        self.first_lone_return
+        let is_last_lone =
+            self.is_after_return && self.buffer.get(self.start).is_some_and(|next| *next != b'\n');
+        self.first_lone_return.or(is_last_lone.then_some(self.line_breaks))
     }
 
     /// Length of the line that has not ended yet, once all others are taken.
@@ -126,6 +127,14 @@ mod tests {
                 assert_eq!(splitter.first_lone_return(), expected, "{input:?} in chunks of {size}");
             }
         }
+    }
+
+    #[test]
+    fn a_lone_return_is_known_before_the_next_line_is_taken() {
+        let mut splitter = LineSplitter::default();
+        splitter.push(b"a\rb\n");
+        splitter.pop();
+        assert_eq!(splitter.first_lone_return(), Some(1));
     }
 
     #[test]

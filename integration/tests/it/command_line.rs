@@ -139,13 +139,14 @@ fn produce_reports_the_loss_of_an_earlier_line_instead_of_a_later_error() {
 }
 
 #[test]
-fn produce_warns_once_of_input_that_is_not_utf8() {
+fn produce_warns_once_of_each_change_to_its_input() {
     let broker = Klamm::spawn(&[]);
 
-    let (is_ok, _, error) = run(&broker, r"klamm produce t < <(echo a; yes $'caf\xe9' | head -30000)");
+    let (is_ok, _, error) = run(&broker, r"klamm produce t < <(echo a; yes $'caf\xe9\rb' | head -30000)");
 
     assert!(is_ok && error.contains("line 2 is not UTF-8"), "{error}");
-    assert_eq!(error.matches("is not UTF-8").count(), 1, "{error}");
+    assert!(error.contains("line 2 ends with a carriage return"), "{error}");
+    assert_eq!(error.matches("Warning: ").count(), 2, "{error}");
 }
 
 #[test]
@@ -158,6 +159,7 @@ fn likely_mistakes_are_refused_with_the_right_form() {
             "produce t --property parse.key=true < <(printf 'k\\ta\\rb\\n')",
             "line 1 ends with a carriage return",
         ),
+        ("produce t --property parse.headers=true --property null.marker=N <<< $'N:a\\tb'", "line number 1"),
         ("topics --describe t", "such as --topic"),
         ("topics --list --user a:b", "file of --command-config"),
         ("produce a,b <<< x", "topic a,b: "),

@@ -219,6 +219,7 @@ impl Options {
             lines: LineSplitter::default(),
             open: None,
             first_loss: None,
+            has_warned_of_return: false,
         };
         let stopping = CancellationToken::new();
         let write = async {
@@ -306,6 +307,7 @@ struct LineProducer<'a> {
     open: Option<(Producer, mpsc::UnboundedReceiver<Delivery>)>,
     /// Error of the first delivery that has ended the tool.
     first_loss: Option<Failure>,
+    has_warned_of_return: bool,
 }
 
 impl LineProducer<'_> {
@@ -358,9 +360,9 @@ impl LineProducer<'_> {
             ));
         }
 
-        if sent.is_err()
-            && let Some(number) = self.lines.first_lone_return()
-        {
+        let warns_of_return = (self.options.is_strict || sent.is_err()) && !self.has_warned_of_return;
+        if warns_of_return && let Some(number) = self.lines.first_lone_return() {
+            self.has_warned_of_return = true;
             warn(&format!(
                 "line {number} ends with a carriage return without a line feed. Unlike sed and tail, this tool counts \
                  each of those as a line break."
