@@ -44,9 +44,17 @@ pub(crate) struct BlobFile {
 impl BlobFile {
     /// Parses a line of the property `rocksdb.sstables`; `None` if it does not describe a blob file.
     pub fn parse(line: &str) -> Option<Self> {
-        let number = line.strip_prefix("blob_file_number: ")?.split(' ').next()?.parse().ok()?;
-        let field = |name| line.split_once(name)?.1.split(' ').next()?.parse().ok();
-        Some(Self { number, bytes: field("total_blob_bytes: ")?, garbage: field("garbage_blob_bytes: ")? })
+        let mut words = line.strip_prefix("blob_file_number: ")?.split_ascii_whitespace();
+        let number = words.next()?.parse().ok()?;
+
+        // One pass over the words, as a large store has 100,000 lines.
+        let mut field = |name| {
+            words.find(|word| *word == name)?;
+            words.next()?.parse().ok()
+        };
+        let bytes = field("total_blob_bytes:")?;
+        let garbage = field("garbage_blob_bytes:")?;
+        Some(Self { number, bytes, garbage })
     }
 
     /// Size of the records that are still in use.

@@ -23,6 +23,11 @@ const BUSY_INTERVAL: Duration = Duration::from_millis(20);
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Listing the files takes at most this fraction of the time, however many there are.
 const LISTING_SHARE: u32 = 50;
+/// RocksDB lists only all files at once. So that the cost of a flush does not grow with the store, the next listing waits for
+/// one new version of the database per this many files. Meanwhile the new files are read through RocksDB.
+const FILES_PER_VERSION: u64 = 4_096;
+/// Time after which any new version is listed.
+const LISTING_AGE_MAX: Duration = Duration::from_mins(1);
 
 /// Indexes new blob files until the store closes.
 pub fn run(database: &ReopenableDatabase, status: &StoreStatus) {
@@ -61,30 +66,49 @@ pub fn run(database: &ReopenableDatabase, status: &StoreStatus) {
     }
 }
 
+/// Listing of the blob files in which every file is indexed.
+struct IndexedListing {
+    version: u64,
+    files: u64,
+    at: Instant,
+}
+
+impl IndexedListing {
+    /// True if the files should be listed again.
+    fn is_outdated(&self, version: u64, now: Instant) -> bool {
+        let new_versions = version.saturating_sub(self.version);
+        if new_versions == 0 {
+            return false;
+        }
+
+        new_versions * FILES_PER_VERSION >= self.files || now - self.at >= LISTING_AGE_MAX
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct BlobIndexer {
     indexed: Option<FileMarks>,
-    /// Version of the database in which every file is indexed.
-    complete_version: Option<u64>,
+    /// `None` while known files await indexing.
+    listing: Option<IndexedListing>,
     listing_time: Duration,
     /// Files with a read error, which are left to RocksDB until it is opened again.
     unreadable: HashSet<u64>,
 }
 
 impl BlobIndexer {
-    /// Indexes files, newest first, until all are done or [`IDLE_INTERVAL`] has passed. Returns true if the set of
-    /// files had changed.
+    /// Indexes files, newest first, until all are done or [`IDLE_INTERVAL`] has passed. Returns false if no
+    /// listing was due.
     pub(crate) fn index_new_files(
         &mut self,
         rocks: &RocksDatabase,
         should_stop: impl Fn() -> bool,
     ) -> Result<bool, StorageError> {
         let version = rocks.version();
-        if self.complete_version == Some(version) {
+        let began = Instant::now();
+        if self.listing.as_ref().is_some_and(|listing| !listing.is_outdated(version, began)) {
             return Ok(false);
         }
 
-        let began = Instant::now();
         let files = rocks.blob_files()?;
         self.listing_time = began.elapsed();
         let indexed = match &mut self.indexed {
@@ -120,7 +144,8 @@ impl BlobIndexer {
         if !done.is_empty() {
             indexed.store_and_prune(rocks, &done, 0, &files)?;
         }
-        self.complete_version = if is_complete? { Some(version) } else { None };
+        self.listing =
+            is_complete?.then_some(IndexedListing { version, files: files.len() as u64, at: began });
         Ok(true)
     }
 }
@@ -212,5 +237,29 @@ fn current_location(rocks: &RocksDatabase, key: &[u8]) -> Result<Option<ExtentLo
         Some(entry) => Ok(ExtentLocation::decode(&entry)),
         // Formats 1 and 2 have no entries.
         None => Ok(rocks.get_pinned(key)?.and_then(|value| ExtentLocation::of(key, &value))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_larger_store_is_listed_after_more_versions_or_a_minute() {
+        let at = Instant::now();
+        for (files, new_versions, seconds, expected) in [
+            (0, 0, 0, false),
+            (0, 1, 0, true),
+            (4_096, 1, 0, true),
+            (4_097, 1, 0, false),
+            (110_000, 26, 59, false),
+            (110_000, 27, 0, true),
+            (110_000, 1, 60, true),
+            (110_000, 0, 3_600, false),
+        ] {
+            let listing = IndexedListing { version: 7, files, at };
+            let is_outdated = listing.is_outdated(7 + new_versions, at + Duration::from_secs(seconds));
+            assert_eq!(is_outdated, expected, "{files} files, {new_versions} versions, {seconds} s");
+        }
     }
 }
