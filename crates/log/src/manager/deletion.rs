@@ -42,7 +42,7 @@ impl LogManager {
     /// Deletes logs, also strays. Callers that wait for them are woken with an error. Blocks for a small write.
     ///
     /// # Errors
-    /// When the store cannot be written. The retention task then retries.
+    /// When the store cannot be written. [`Self::retry_deletions`] then completes the deletion.
     pub fn delete(
         &self,
         topic_id: Uuid,
@@ -110,15 +110,18 @@ impl LogManager {
         result
     }
 
-    /// Repeats the deletions whose write has failed, once the store works again.
-    pub(crate) fn retry_deletions(&self) {
-        if self.store().failure().is_some() {
-            return;
+    /// Repeats the deletions whose write has failed, once the store works again. Blocks.
+    ///
+    /// # Errors
+    /// When the store cannot be written. The deletions are kept for the next call.
+    #[doc(hidden)]
+    pub fn retry_deletions(&self) -> Result<(), StorageError> {
+        if let Some(failure) = self.store().failure() {
+            return Err(failure);
         }
 
         let _creating = self.next_id.lock();
         let failed = std::mem::take(&mut *self.failed_deletions.lock());
-        // A failed deletion is added to the list again.
-        let _ = self.delete_from_store(failed);
+        self.delete_from_store(failed)
     }
 }

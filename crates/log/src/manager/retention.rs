@@ -53,7 +53,8 @@ impl LogManager {
             // Blocking, because it may read keys from the disk.
             let round = tokio::task::spawn_blocking(move || {
                 logs.apply_retention_at(now_ms);
-                logs.retry_deletions();
+                // The store reports its failure, and the next round tries again.
+                let _ = logs.retry_deletions();
             });
             if let Err(error) = round.await {
                 klamm_base::error!(%error, "retention task panicked");

@@ -62,7 +62,8 @@ fn check_free_space(log: &Partition, bytes: u64) -> Result<(), StorageError> {
 impl LogReplacement {
     /// Deletes the copies of earlier processes, and checks that one of this log fits. Blocks.
     pub fn ensure_free_space(logs: &LogManager, log: &Partition) -> Result<(), StorageError> {
-        logs.retry_deletions();
+        // Copies that remain count in the check.
+        let _ = logs.retry_deletions();
         check_free_space(log, log.size_bytes())
     }
 

@@ -38,7 +38,7 @@ async fn a_stray_keeps_its_records_across_restarts_and_returns_when_it_is_assign
         world.logs().set_preserve_ms(KEEP_MS);
         world.logs().apply_retention_at(NOW_MS + KEEP_MS - 1);
         klamm_storage::RecoveryHandler::recover(&**world.logs()).unwrap();
-        world.logs().retry_deletions();
+        world.logs().retry_deletions().unwrap();
         assert!(world.logs().all().is_empty() && world.logs().removals().counts().is_empty());
         world.reopen();
     }

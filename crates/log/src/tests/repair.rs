@@ -197,7 +197,7 @@ async fn a_log_stays_as_it_is_until_its_replacement_is_complete_and_stored() {
                 assert!(replacement.complete(logs, 6).is_err());
                 logs.store().fail_writes(false);
                 logs.store().health().wait_for(|health| !health.has_failed()).await.unwrap();
-                logs.retry_deletions();
+                logs.retry_deletions().unwrap();
                 assert!(log.damage().is_stale && records(&log, 0) == batches(&[0, 2], 1, SMALL));
             }
             "complete" => {
@@ -208,7 +208,7 @@ async fn a_log_stays_as_it_is_until_its_replacement_is_complete_and_stored() {
         }
         drop((replacement, log));
         world.reopen();
-        world.logs().retry_deletions();
+        world.logs().retry_deletions().unwrap();
         let (log, is_replaced) = (world.partition(), end == "complete");
         assert_eq!(log.damage().is_stale, !is_replaced, "{end}");
         assert_eq!(records(&log, 0), batches(if is_replaced { &[2, 4] } else { &[0, 2] }, 1, SMALL), "{end}");

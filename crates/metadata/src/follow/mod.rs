@@ -343,6 +343,9 @@ impl MetadataFollowerTask {
             // Coordinators have skipped the partitions whose logs were missing.
             shared.notify_listeners(&image, &image, &MetadataDelta::default().with_all_topics(&image));
 
+            // The image no longer has the topics whose deletion has failed.
+            publisher.logs.retry_deletions()?;
+
             // No publication runs meanwhile, so the image covers all that have failed.
             let counters = &shared.counters;
             counters.repaired_apply_errors.store(counters.apply_errors.load(Relaxed), Relaxed);

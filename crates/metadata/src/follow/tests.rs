@@ -19,6 +19,7 @@ use klamm_records::metadata_record::{
     BeginTransactionRecord, ConfigRecord, PartitionChangeRecord, PartitionRecord, Record, RemoveTopicRecord,
     TopicRecord,
 };
+use klamm_storage::StoreKey;
 
 const OLD: Uuid = Uuid::from_u128(1_001);
 const NEW: Uuid = Uuid::from_u128(1_002);
@@ -317,4 +318,25 @@ async fn a_retry_repairs_the_errors_of_images_but_not_those_of_records() {
     node.follow.record_failed(&"unknown topic");
     node.follow.reconcile().unwrap().await.unwrap().unwrap();
     assert_eq!(shared.counters.unrepaired_errors(), 1);
+}
+
+#[tokio::test]
+async fn a_retry_completes_a_failed_deletion_before_it_repairs_the_error() {
+    let mut node = Restart::new(Some(2)).await;
+    node.commit(&[topic("t", NEW), replica(NEW, 1)]).await;
+    let logs = Arc::clone(&node.follow.publisher.logs);
+    let key = StoreKey::Partition { topic_id: NEW, partition: 0 };
+    let is_stored = || logs.store().get(&key).unwrap().is_some();
+
+    logs.store().fail_writes(true);
+    node.commit(&[removal(NEW)]).await;
+    logs.store().fail_writes(false);
+    logs.store().health().wait_for(|health| !health.has_failed()).await.unwrap();
+    assert!(is_stored());
+    assert_eq!(node.follow.shared.counters.unrepaired_errors(), 1);
+
+    node.follow.reconcile().unwrap().await.unwrap().unwrap();
+
+    assert!(!is_stored());
+    assert_eq!(node.follow.shared.counters.unrepaired_errors(), 0);
 }
