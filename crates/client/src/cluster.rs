@@ -368,11 +368,23 @@ impl Cluster {
     }
 
     /// Repeats an attempt until it succeeds, fails permanently, or `default.api.timeout.ms` is over.
-    pub async fn retry<T, F>(&self, mut attempt: impl FnMut() -> F) -> Result<T, Failure>
+    pub async fn retry<T, F>(&self, attempt: impl FnMut() -> F) -> Result<T, Failure>
     where
         F: Future<Output = Result<T, Failure>>,
     {
-        let deadline = Instant::now() + self.config.api_timeout;
+        self.retry_within(self.config.api_timeout, attempt).await
+    }
+
+    /// Like [`Self::retry`], but also ends when `timeout` is over.
+    pub(crate) async fn retry_within<T, F>(
+        &self,
+        timeout: Duration,
+        mut attempt: impl FnMut() -> F,
+    ) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<T, Failure>>,
+    {
+        let deadline = Instant::now() + timeout.min(self.config.api_timeout);
         loop {
             match attempt().await {
                 Err(failure) if failure.is_temporary() && Instant::now() + RETRY_BACKOFF < deadline => {

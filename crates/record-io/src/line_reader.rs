@@ -117,7 +117,7 @@ impl LineReader {
         Ok(())
     }
 
-    /// Like Kafka's reader, this replaces what is not UTF-8.
+    /// Like Kafka's reader, this replaces what is not UTF-8. The record's tag is the line number.
     pub fn parse(&mut self, line: &[u8]) -> Result<ProducerRecord, Failure> {
         // The lossy conversion is several times slower, even for valid text.
         match str::from_utf8(line) {
@@ -141,6 +141,7 @@ impl LineReader {
             headers: headers.transpose()?.unwrap_or_default(),
             timestamp: None,
             partition: None,
+            tag: self.line_number,
         })
     }
 

@@ -171,7 +171,7 @@ impl SeedWriter {
         self.is_interleaved
     }
 
-    fn acknowledge(&mut self, Delivery { partition, records, result }: Delivery) -> Result<(), Failure> {
+    fn acknowledge(&mut self, Delivery { partition, records, result, .. }: Delivery) -> Result<(), Failure> {
         // The offset of a batch that was sent twice can be -1.
         let offset = result?;
         self.unacknowledged -= records.len();
@@ -199,6 +199,7 @@ impl SeedWriter {
             headers,
             partition: Some(partition),
             timestamp,
+            tag: 0,
         });
         Ok(())
     }

@@ -126,7 +126,7 @@ fn produce_reports_the_loss_of_an_earlier_line_instead_of_a_later_error() {
     for second_line in ["echo no key", "echo -e \"k\\t$(seq -s x 500)\""] {
         let input = format!("echo -e \"k\\t$(seq -s x 100)\"; {second_line}");
         let (is_ok, _, error) = run(&broker, &format!("klamm produce t {options} < <({input})"));
-        assert!(!is_ok && error.contains("Not all lines were acknowledged"), "{second_line}: {error}");
+        assert!(!is_ok && error.contains("Line 1 is the first that was not"), "{second_line}: {error}");
     }
 
     // Of several losses, the first is reported. A batch has 70 bytes more than its only value.
@@ -136,6 +136,34 @@ fn produce_reports_the_loss_of_an_earlier_line_instead_of_a_later_error() {
 
     let (is_ok, _, error) = run(&broker, "klamm produce t --sync < <(echo a; seq -s x 100)");
     assert!(!is_ok && error.contains("Line 2 was not acknowledged"), "{error}");
+}
+
+#[test]
+fn produce_names_the_line_that_the_broker_rejects_and_the_first_that_is_lost() {
+    let broker = Klamm::spawn(&["--topic", "t:1:cleanup.policy=compact"]);
+    let options =
+        "--timeout 600000 --property parse.key=true --property key.separator=: --property null.marker=N";
+
+    // A compacted topic rejects a batch for a record without a key.
+    let input = "seq -f %g:v 30000; echo N:v; echo later:v";
+    let (is_ok, _, error) = run(&broker, &format!("klamm produce t {options} < <({input})"));
+    assert!(!is_ok && error.contains("rejected line 30001,"), "{error}");
+
+    let (_, offsets, _) = run(&broker, "klamm get-offsets --topic t");
+    let stored: u32 = offsets.trim().trim_start_matches("t:0:").parse().expect("an offset");
+    assert!(error.contains(&format!("Line {} is the first that was not", stored + 1)), "{stored}: {error}");
+}
+
+#[test]
+fn produce_names_the_first_lost_line_of_all_partitions() {
+    let broker = Klamm::spawn(&["--topic", "t:8:max.message.bytes=200"]);
+    let options = "--timeout 600000 --property parse.key=true --property key.separator=:";
+
+    // Line 2 lingers, while line 3 fills a batch of another partition and fails first.
+    let input = r"printf 'a:v\nb:%0300d\nc:%020000d\n'";
+    let (is_ok, _, error) = run(&broker, &format!("klamm produce t {options} < <({input})"));
+
+    assert!(!is_ok && error.contains("Line 2 is the first that was not"), "{error}");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesOrdered, StreamExt as _};
-use kafka_protocol::messages::ProduceRequest;
+use kafka_protocol::messages::{ProduceRequest, ProduceResponse};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::{sleep, sleep_until};
 
@@ -60,6 +60,8 @@ struct LaneBatch {
     attempts: u32,
     /// True after a retriable failure: the leader may have this batch, and later ones.
     may_be_stored: bool,
+    /// See [`Delivery::invalid_index`].
+    invalid_index: Option<usize>,
 }
 
 impl LaneBatch {
@@ -82,6 +84,7 @@ impl LaneBatch {
             sequence: self.sequence.map(|sequence| add_sequence(sequence, self.builder.record_count())),
             attempts: 0,
             may_be_stored: self.may_be_stored,
+            invalid_index: None,
         })
     }
 }
@@ -229,14 +232,15 @@ impl PartitionLane {
             sequence: None,
             attempts: 0,
             may_be_stored: false,
+            invalid_index: None,
         });
 
-        let ProducerRecord { key, value, headers, timestamp, partition: _ } = record;
+        let ProducerRecord { key, value, headers, timestamp, tag, partition: _ } = record;
         let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
         let timestamp = timestamp.unwrap_or(now_ms);
         let builder = mem::take(&mut batch.builder);
         batch.builder = builder.record_with_headers(timestamp, key.as_deref(), value.as_deref(), &headers);
-        batch.records.push(SentRecord { key, value, at });
+        batch.records.push(SentRecord { key, value, tag, at });
 
         match &mut batch.memory {
             Some(held) => held.merge(memory),
@@ -270,7 +274,8 @@ impl PartitionLane {
         }
 
         if self.is_identity_lost {
-            match identity(&self.cluster).await {
+            let waited = self.ready.front().map(|batch| batch.began.elapsed()).unwrap_or_default();
+            match identity(&self.cluster, self.config.delivery_timeout.saturating_sub(waited)).await {
                 Ok(identity) => self.identity = identity,
                 Err(failure) => {
                     for batch in mem::take(&mut self.ready) {
@@ -365,7 +370,7 @@ impl PartitionLane {
     fn request(
         &self,
         leader: Arc<Peer>,
-        batch: LaneBatch,
+        mut batch: LaneBatch,
         sequence: i32,
     ) -> BoxFuture<'static, CompletedBatch> {
         let (id, epoch) = self.identity;
@@ -395,9 +400,11 @@ impl PartitionLane {
         let cluster = Arc::clone(&self.cluster);
         Box::pin(async move {
             let start = Instant::now();
-            let result = cluster.call_in(&leader, request, versions).await.and_then(produced);
+            let response = cluster.call_in(&leader, request, versions).await;
             metrics.record_time(Sensor::LatencyMs, start.elapsed());
-            (batch, result)
+
+            batch.invalid_index = response.as_ref().ok().and_then(first_invalid_index);
+            (batch, response.and_then(produced))
         })
     }
 
@@ -463,7 +470,7 @@ impl PartitionLane {
 
     fn deliver(
         &mut self,
-        LaneBatch { records, memory, sequence, .. }: LaneBatch,
+        LaneBatch { records, memory, sequence, invalid_index, .. }: LaneBatch,
         result: Result<Offset, Failure>,
     ) {
         drop(memory);
@@ -472,8 +479,14 @@ impl PartitionLane {
             self.config.metrics.record(Sensor::FailedRecords, records.len());
         }
         // The tool may not be interested.
-        let _ = self.deliveries.send(Delivery { partition: self.partition, records, result });
+        let _ = self.deliveries.send(Delivery { partition: self.partition, records, result, invalid_index });
     }
+}
+
+/// Index of the first record that the response rejects. A request has one batch.
+fn first_invalid_index(response: &ProduceResponse) -> Option<usize> {
+    let partition = response.responses.first()?.partition_responses.first()?;
+    usize::try_from(partition.record_errors.first()?.batch_index).ok()
 }
 
 async fn wait_until(instant: Option<Instant>) {

@@ -45,6 +45,8 @@ pub struct ProducerRecord {
     pub partition: Option<i32>,
     /// The time of the record; `None` for now.
     pub timestamp: Option<TimestampMs>,
+    /// The caller's number for the record, which is not sent but returned in [`SentRecord`].
+    pub tag: u64,
 }
 
 impl ProducerRecord {
@@ -65,6 +67,7 @@ impl ProducerRecord {
 pub struct SentRecord {
     pub key: Option<Bytes>,
     pub value: Option<Bytes>,
+    pub tag: u64,
     pub at: Instant,
 }
 
@@ -75,6 +78,8 @@ pub struct Delivery {
     pub records: Vec<SentRecord>,
     /// The offset of the first record, or -1 where the broker had the batch already.
     pub result: Result<Offset, Failure>,
+    /// Index of the first record for which the broker has rejected the batch, if it has named one.
+    pub invalid_index: Option<usize>,
 }
 
 /// Id and epoch of an idempotent producer.
@@ -140,7 +145,9 @@ impl Producer {
             let identity = match (&config.transaction, &config.shared) {
                 (Some(transaction), _) => (transaction.producer_id, transaction.epoch),
                 (None, Some(shared)) => (shared.id, 0),
-                (None, None) if config.is_idempotent => identity(cluster).await?,
+                (None, None) if config.is_idempotent => {
+                    identity(cluster, cluster.config().api_timeout).await?
+                }
                 (None, None) => (-1, -1),
             };
 
@@ -356,15 +363,15 @@ async fn describe(
     Ok(found)
 }
 
-/// Asks for a new producer id.
-async fn identity(cluster: &Cluster) -> Result<Identity, Failure> {
+/// Asks for a new producer id, and again after temporary errors until `timeout` is over.
+async fn identity(cluster: &Cluster, timeout: Duration) -> Result<Identity, Failure> {
     let request = InitProducerIdRequest::default()
         .with_transactional_id(None)
         .with_transaction_timeout_ms(i32::MAX)
         .with_producer_id(ProducerId(-1))
         .with_producer_epoch(-1);
     cluster
-        .retry(|| async {
+        .retry_within(timeout, || async {
             let response = cluster.ask(request.clone()).await?;
             check(response.error_code, None)?;
             Ok((response.producer_id.0, response.producer_epoch))

@@ -232,7 +232,13 @@ impl RecordDraft {
             }
         }
         let [key, value] = parts;
-        Ok(ProducerRecord { key, value, headers, partition: form.number("partition")?, timestamp: None })
+        Ok(ProducerRecord {
+            key,
+            value,
+            headers,
+            partition: form.number("partition")?,
+            ..ProducerRecord::default()
+        })
     }
 
     async fn encode(

@@ -235,8 +235,10 @@ mod tests {
         let printed = CancellationToken::new();
         let mut output = WatchedOutput(printed.clone());
         let (sender, mut deliveries) = mpsc::unbounded_channel();
-        let records = vec![SentRecord { key: None, value: None, at: Instant::now() }];
-        sender.send(Delivery { partition: 0, records, result: Ok(0) }).expect("the receiver exists");
+        let records = vec![SentRecord { key: None, value: None, tag: 0, at: Instant::now() }];
+        sender
+            .send(Delivery { partition: 0, records, result: Ok(0), invalid_index: None })
+            .expect("the receiver exists");
 
         let pause = timeout(Duration::from_secs(1), printed.cancelled());
         let outcome = report.count_during(pause, &mut deliveries, &mut output).await;

@@ -219,6 +219,7 @@ impl Options {
             lines: LineSplitter::default(),
             open: None,
             first_loss: None,
+            has_warned_of_encoding: false,
             has_warned_of_return: false,
         };
         let stopping = CancellationToken::new();
@@ -278,12 +279,34 @@ fn refused_line(number: u64, cause: &str) -> Failure {
     Failure::Failed(format!("Could not write line {number}: {cause}\nNeither it nor a later line was sent."))
 }
 
-/// The error of a line that `--sync` has sent. After a timeout, the broker may have stored it.
-fn unacknowledged_line(number: u64, cause: &Failure) -> Failure {
-    Failure::Failed(format!(
-        "{cause}\nLine {number} was not acknowledged, and no later line was sent. Before you send it again, check \
-         whether it was written."
-    ))
+/// A batch that was not acknowledged. After a timeout, the broker may have stored it.
+struct LostLines {
+    first_line: u64,
+    /// The line for which the broker has rejected the batch, if it has named one.
+    invalid_line: Option<u64>,
+    cause: Failure,
+}
+
+impl LostLines {
+    /// The error at the end of the tool, if no batch with an earlier line was lost.
+    fn error(&self, is_sync: bool) -> Failure {
+        let Self { first_line, invalid_line, cause } = self;
+        if is_sync {
+            return Failure::Failed(format!(
+                "{cause}\nLine {first_line} was not acknowledged, and no later line was sent. Before you send it \
+                 again, check whether it was written."
+            ));
+        }
+
+        let rejection = match invalid_line {
+            Some(line) => format!("The broker rejected line {line}, and with it the whole batch.\n"),
+            None => String::new(),
+        };
+        Failure::Failed(format!(
+            "{cause}\n{rejection}Line {first_line} is the first that was not acknowledged. Later ones may have been \
+             written, which --sync prevents."
+        ))
+    }
 }
 
 impl Tool for Options {
@@ -305,8 +328,9 @@ struct LineProducer<'a> {
     lines: LineSplitter,
     /// Opened by the first record, so that an empty input creates no topic.
     open: Option<(Producer, mpsc::UnboundedReceiver<Delivery>)>,
-    /// Error of the first delivery that has ended the tool.
-    first_loss: Option<Failure>,
+    /// The loss with the lowest line number, if losses end the tool. Later ones may only be its consequence.
+    first_loss: Option<LostLines>,
+    has_warned_of_encoding: bool,
     has_warned_of_return: bool,
 }
 
@@ -319,7 +343,10 @@ impl LineProducer<'_> {
             tokio::select! {
                 biased;
                 () = stopping.cancelled() => break,
-                Some(delivery) = delivered => self.settle(delivery)?,
+                Some(delivery) = delivered => {
+                    self.settle(delivery)?;
+                    self.check_losses()?;
+                }
                 chunk = chunks.recv() => {
                     let Some(chunk) = chunk else {
                         self.lines.end();
@@ -348,12 +375,13 @@ impl LineProducer<'_> {
 
     /// Sends the complete lines, and warns of input that was not taken as a user would expect.
     async fn send_lines(&mut self) -> Result<(), Failure> {
-        let has_warned = self.reader.lines.first_non_utf8_line().is_some();
         let sent = self.parse_and_send().await;
 
         // Kafka's tool replaces the bytes silently, and a schema refuses them.
-        let warns_of_encoding = self.options.is_strict && self.reader.schemas.is_none() && !has_warned;
+        let warns_of_encoding =
+            self.options.is_strict && self.reader.schemas.is_none() && !self.has_warned_of_encoding;
         if warns_of_encoding && let Some(number) = self.reader.lines.first_non_utf8_line() {
+            self.has_warned_of_encoding = true;
             warn(&format!(
                 "line {number} is not UTF-8. Invalid bytes in it and in later lines are replaced with U+FFFD. To keep \
                  the text, convert the input to UTF-8."
@@ -374,9 +402,8 @@ impl LineProducer<'_> {
     async fn parse_and_send(&mut self) -> Result<(), Failure> {
         let mut records = VecDeque::new();
         if self.reader.schemas.is_none() && !self.options.sync {
-            let first_line = self.reader.lines.line_number() + 1;
             let parsed = self.reader.lines.parse_all(&mut self.lines, &mut records);
-            self.send(&mut records, first_line).await?;
+            self.send(&mut records).await?;
             return parsed;
         }
 
@@ -385,18 +412,15 @@ impl LineProducer<'_> {
                 continue;
             }
             records.push_back(self.reader.read(line).await?);
-            let number = self.reader.lines.line_number();
-            self.send(&mut records, number).await?;
+            self.send(&mut records).await?;
             if self.options.sync {
-                self.flush().await.map_err(|failure| unacknowledged_line(number, &failure))?;
+                self.flush().await?;
             }
         }
         Ok(())
     }
 
-    /// Sends the records of consecutive lines, of which the first has the number `first_line`.
-    async fn send(&mut self, records: &mut VecDeque<ProducerRecord>, first_line: u64) -> Result<(), Failure> {
-        let end_line = first_line + records.len() as u64;
+    async fn send(&mut self, records: &mut VecDeque<ProducerRecord>) -> Result<(), Failure> {
         while !records.is_empty() {
             let (producer, _) = match &mut self.open {
                 Some(open) => open,
@@ -408,12 +432,11 @@ impl LineProducer<'_> {
             };
             match producer.send_all(records).await {
                 Err(failure) if failure.code() == Some(ErrorCode::MessageTooLarge) => {
+                    let ProducerRecord { key, value, tag, .. } = records.pop_front().unwrap_or_default();
                     if self.options.ends_at_loss() {
-                        return Err(refused_line(end_line - records.len() as u64, &failure.to_string()));
+                        return Err(refused_line(tag, &failure.to_string()));
                     }
-
-                    let ProducerRecord { key, value, .. } = records.pop_front().unwrap_or_default();
-                    self.options.lose(key.as_ref(), value.as_ref(), &failure)?;
+                    self.options.print_loss(key.as_ref(), value.as_ref(), &failure)?;
                 }
                 sent => sent?,
             }
@@ -425,27 +448,42 @@ impl LineProducer<'_> {
     async fn flush(&mut self) -> Result<(), Failure> {
         let Some((producer, _)) = &mut self.open else { return Ok(()) };
         producer.flush().await;
+
+        // Another partition may report the loss of an earlier line last.
         while let Some(delivery) = self.open.as_mut().and_then(|(_, deliveries)| deliveries.try_recv().ok()) {
             self.settle(delivery)?;
+        }
+        self.check_losses()
+    }
+
+    /// Prints the records of a failed delivery, or keeps its loss for [`Self::check_losses`].
+    fn settle(&mut self, delivery: Delivery) -> Result<(), Failure> {
+        let Delivery { records, result: Err(cause), invalid_index, .. } = delivery else { return Ok(()) };
+        if !self.options.ends_at_loss() {
+            return records.iter().try_for_each(|sent| {
+                self.options.print_loss(sent.key.as_ref(), sent.value.as_ref(), &cause)
+            });
+        }
+
+        let line_at = |index: usize| records.get(index).map(|sent| sent.tag);
+        let Some(first_line) = line_at(0) else { return Err(cause) };
+        if self.first_loss.as_ref().is_none_or(|loss| first_line < loss.first_line) {
+            let invalid_line = invalid_index.and_then(line_at);
+            self.first_loss =
+                Some(LostLines { first_line, invalid_line, cause: self.options.explain(cause) });
         }
         Ok(())
     }
 
-    /// Always fails with the first loss, as later ones may only be its consequence.
-    fn settle(&mut self, delivery: Delivery) -> Result<(), Failure> {
-        self.options.settle(delivery).map_err(|loss| self.first_loss.get_or_insert(loss).clone())
+    fn check_losses(&self) -> Result<(), Failure> {
+        match &self.first_loss {
+            Some(loss) => Err(loss.error(self.options.sync)),
+            None => Ok(()),
+        }
     }
 }
 
 impl Options {
-    fn settle(&self, delivery: Delivery) -> Result<(), Failure> {
-        let Err(failure) = delivery.result else { return Ok(()) };
-        delivery
-            .records
-            .iter()
-            .try_for_each(|sent| self.lose(sent.key.as_ref(), sent.value.as_ref(), &failure))
-    }
-
     /// A user who may write to no topic is refused a producer id, with an error that names the cluster.
     fn explain(&self, failure: Failure) -> Failure {
         let is_denied = failure.code() == Some(ErrorCode::ClusterAuthorizationFailed);
@@ -461,19 +499,13 @@ impl Options {
         self.sync || self.is_strict
     }
 
-    /// Reports a record that was not written.
-    fn lose(&self, key: Option<&Bytes>, value: Option<&Bytes>, failure: &Failure) -> Result<(), Failure> {
-        if self.sync {
-            return Err(self.explain(failure.clone()));
-        }
-        if self.is_strict {
-            return Err(Failure::Failed(format!(
-                "{}\nNot all lines were acknowledged, and later ones may have been written. With --sync, no line is sent \
-                 after one has failed.",
-                self.explain(failure.clone())
-            )));
-        }
-
+    /// Reports a record that was not written, as Kafka's tool does.
+    fn print_loss(
+        &self,
+        key: Option<&Bytes>,
+        value: Option<&Bytes>,
+        failure: &Failure,
+    ) -> Result<(), Failure> {
         let size = |bytes: Option<&Bytes>| match bytes {
             Some(bytes) => format!("{} bytes", bytes.len()),
             None => "null".to_owned(),

@@ -243,6 +243,24 @@ fn the_producer_ends_when_the_cluster_is_gone() {
 }
 
 #[test]
+fn the_delivery_timeout_limits_the_wait_for_a_new_producer_id() {
+    let klamm = Klamm::spawn(&["--lab", "--topic", "t:1"]);
+    // The rejected batch leaves a gap in the sequence numbers, so the next one needs a new id.
+    fault(&klamm, "Produce skip=1 error=TOPIC_AUTHORIZATION_FAILED");
+    fault(&klamm, "InitProducerId skip=1 times=1000000 error=COORDINATOR_NOT_AVAILABLE");
+    let line = "console-producer --topic t --batch-size 0 --request-timeout-ms 60000 \
+                --command-property max.in.flight.requests.per.connection=1 \
+                --command-property delivery.timeout.ms=200 --command-property default.api.timeout.ms=600000";
+
+    let mut producer = spawn(klamm.bootstrap(), line, Stdio::null());
+    feed(&mut producer, "a\nrejected\nlost\n");
+    drop(producer.stdin.take());
+
+    until("the producer to give up", PATIENCE, || producer.try_wait().expect("a child"));
+    assert_eq!(stored(klamm.bootstrap(), "t", ""), "a\n");
+}
+
+#[test]
 fn batches_are_split_to_the_limit_of_the_topic() {
     let klamm = Klamm::spawn(&[]);
     let bootstrap = klamm.bootstrap();

@@ -358,7 +358,7 @@ pub(crate) async fn resend(visit: &Visit, place: [&str; 3]) -> Result<Response> 
         value: stored.value.clone(),
         headers: copied.original.headers()?,
         partition: Some(copied.partition),
-        timestamp: None,
+        ..ProducerRecord::default()
     };
 
     let topic = topics::by_name(visit, place[0]).await?;

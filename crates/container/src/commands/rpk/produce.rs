@@ -97,6 +97,7 @@ impl Produce {
                     .collect(),
                 partition: Some(partition).filter(|partition| *partition >= 0),
                 timestamp: Some(timestamp),
+                tag: 0,
             };
 
             let (mut producer, mut deliveries) = match producers.remove(&topic) {

@@ -48,6 +48,7 @@ impl SinkTopic {
             headers: Vec::new(),
             partition: Some(partition),
             timestamp: Some(encoded.timestamp_ms),
+            tag: 0,
         })
     }
 }
@@ -180,6 +181,7 @@ impl ScriptOutbox {
             headers: Vec::new(),
             partition: Some(0),
             timestamp: Some(now_ms),
+            tag: 0,
         });
 
         let mut records: Vec<_> = mem::take(&mut self.records)
