@@ -126,7 +126,7 @@ fn produce_reports_the_loss_of_an_earlier_line_instead_of_a_later_error() {
     for second_line in ["echo no key", "echo -e \"k\\t$(seq -s x 500)\""] {
         let input = format!("echo -e \"k\\t$(seq -s x 100)\"; {second_line}");
         let (is_ok, _, error) = run(&broker, &format!("klamm produce t {options} < <({input})"));
-        assert!(!is_ok && error.contains("Line 1 is the first that was not"), "{second_line}: {error}");
+        assert!(!is_ok && error.contains("Line 1 was not written"), "{second_line}: {error}");
     }
 
     // Of several losses, the first is reported. A batch has 70 bytes more than its only value.
@@ -135,7 +135,7 @@ fn produce_reports_the_loss_of_an_earlier_line_instead_of_a_later_error() {
     assert!(error.contains("3070 bytes"), "{error}");
 
     let (is_ok, _, error) = run(&broker, "klamm produce t --sync < <(echo a; seq -s x 100)");
-    assert!(!is_ok && error.contains("Line 2 was not acknowledged"), "{error}");
+    assert!(!is_ok && error.contains("Line 2 was not written"), "{error}");
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn produce_names_the_line_that_the_broker_rejects_and_the_first_that_is_lost() {
 
     let (_, offsets, _) = run(&broker, "klamm get-offsets --topic t");
     let stored: u32 = offsets.trim().trim_start_matches("t:0:").parse().expect("an offset");
-    assert!(error.contains(&format!("Line {} is the first that was not", stored + 1)), "{stored}: {error}");
+    assert!(error.contains(&format!("Lines {} to 30002 were not written", stored + 1)), "{stored}: {error}");
 }
 
 #[test]
@@ -163,7 +163,19 @@ fn produce_names_the_first_lost_line_of_all_partitions() {
     let input = r"printf 'a:v\nb:%0300d\nc:%020000d\n'";
     let (is_ok, _, error) = run(&broker, &format!("klamm produce t {options} < <({input})"));
 
-    assert!(!is_ok && error.contains("Line 2 is the first that was not"), "{error}");
+    assert!(!is_ok && error.contains("Lines 2 to 3 were not written"), "{error}");
+}
+
+#[test]
+fn produce_sends_no_line_that_waited_for_the_buffer_of_a_lost_one() {
+    let broker = Klamm::spawn(&["--topic", "t:1:max.message.bytes=200"]);
+
+    // One read returns all lines, and each takes the whole buffer.
+    let line = r#"klamm produce t --max-memory-bytes 1 <<< "$(printf '%0300d\nb\nc')""#;
+    let (is_ok, _, error) = run(&broker, line);
+
+    assert!(!is_ok && error.contains("Line 1 was not written"), "{error}");
+    assert_eq!(run(&broker, "klamm get-offsets --topic t").1.trim(), "t:0:0");
 }
 
 #[test]

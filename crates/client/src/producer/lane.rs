@@ -65,6 +65,13 @@ struct LaneBatch {
 }
 
 impl LaneBatch {
+    /// True if this failure proves that the broker has not stored the batch.
+    fn is_rejected_by(&self, failure: &Failure) -> bool {
+        // A broker may run into an unexpected error after the append.
+        let is_definite = failure.code().is_some_and(|code| code != ErrorCode::UnknownServerError);
+        is_definite && !failure.is_retriable() && !self.may_be_stored
+    }
+
     /// Moves the later half of the records, with their sequence numbers, into a new batch. One record cannot be split.
     fn split_off(&mut self, config: &ProducerConfig) -> Option<Self> {
         let middle = self.records.len() / 2;
@@ -445,7 +452,7 @@ impl PartitionLane {
 
         // A new producer id would store twice what the leader has already. So it needs proof that the leader has none
         // of the waiting batches: the first of them is out of sequence, or was rejected and never stored.
-        let is_rejected = failure.code().is_some() && !failure.is_retriable() && !batch.may_be_stored;
+        let is_rejected = batch.is_rejected_by(failure);
         self.is_identity_lost |= owns_identity && !is_behind && (is_out_of_sequence || is_rejected);
         if !is_out_of_sequence && !failure.is_retriable() {
             return self.deliver(batch, result);
@@ -468,18 +475,19 @@ impl PartitionLane {
         }
     }
 
-    fn deliver(
-        &mut self,
-        LaneBatch { records, memory, sequence, invalid_index, .. }: LaneBatch,
-        result: Result<Offset, Failure>,
-    ) {
-        drop(memory);
+    fn deliver(&mut self, batch: LaneBatch, result: Result<Offset, Failure>) {
+        let is_rejected = result.as_ref().is_err_and(|failure| batch.is_rejected_by(failure));
+        let LaneBatch { records, memory, sequence, invalid_index, .. } = batch;
         if result.is_err() {
             self.may_have_gap |= sequence.is_some() && self.owns_identity();
             self.config.metrics.record(Sensor::FailedRecords, records.len());
         }
+
+        let delivery = Delivery { partition: self.partition, records, result, is_rejected, invalid_index };
         // The tool may not be interested.
-        let _ = self.deliveries.send(Delivery { partition: self.partition, records, result, invalid_index });
+        let _ = self.deliveries.send(delivery);
+        // Freed last, so that a sender that waits for it learns of a loss first.
+        drop(memory);
     }
 }
 

@@ -78,6 +78,8 @@ pub struct Delivery {
     pub records: Vec<SentRecord>,
     /// The offset of the first record, or -1 where the broker had the batch already.
     pub result: Result<Offset, Failure>,
+    /// True if the batch has failed and the broker certainly does not have it.
+    pub is_rejected: bool,
     /// Index of the first record for which the broker has rejected the batch, if it has named one.
     pub invalid_index: Option<usize>,
 }

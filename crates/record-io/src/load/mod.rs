@@ -237,7 +237,7 @@ mod tests {
         let (sender, mut deliveries) = mpsc::unbounded_channel();
         let records = vec![SentRecord { key: None, value: None, tag: 0, at: Instant::now() }];
         sender
-            .send(Delivery { partition: 0, records, result: Ok(0), invalid_index: None })
+            .send(Delivery { partition: 0, records, result: Ok(0), is_rejected: false, invalid_index: None })
             .expect("the receiver exists");
 
         let pause = timeout(Duration::from_secs(1), printed.cancelled());

@@ -1,6 +1,7 @@
 //! `kafka-console-producer.sh`: writes the lines of standard input as records.
 
 mod input;
+mod outcomes;
 mod schemas;
 #[cfg(test)]
 mod tests;
@@ -27,6 +28,7 @@ use klamm_command::signals::{exit_by, supervise};
 use klamm_command::warn;
 use klamm_record_io::line_reader::LineReader;
 use klamm_record_io::line_splitter::LineSplitter;
+use outcomes::LineOutcomes;
 use schemas::{ProducerSchemas, take_requested_schemas, warn_of_unused_schemas};
 
 /// The reader of Kafka's tool.
@@ -218,7 +220,7 @@ impl Options {
             reader,
             lines: LineSplitter::default(),
             open: None,
-            first_loss: None,
+            outcomes: LineOutcomes::default(),
             has_warned_of_encoding: false,
             has_warned_of_return: false,
         };
@@ -279,36 +281,6 @@ fn refused_line(number: u64, cause: &str) -> Failure {
     Failure::Failed(format!("Could not write line {number}: {cause}\nNeither it nor a later line was sent."))
 }
 
-/// A batch that was not acknowledged. After a timeout, the broker may have stored it.
-struct LostLines {
-    first_line: u64,
-    /// The line for which the broker has rejected the batch, if it has named one.
-    invalid_line: Option<u64>,
-    cause: Failure,
-}
-
-impl LostLines {
-    /// The error at the end of the tool, if no batch with an earlier line was lost.
-    fn error(&self, is_sync: bool) -> Failure {
-        let Self { first_line, invalid_line, cause } = self;
-        if is_sync {
-            return Failure::Failed(format!(
-                "{cause}\nLine {first_line} was not acknowledged, and no later line was sent. Before you send it \
-                 again, check whether it was written."
-            ));
-        }
-
-        let rejection = match invalid_line {
-            Some(line) => format!("The broker rejected line {line}, and with it the whole batch.\n"),
-            None => String::new(),
-        };
-        Failure::Failed(format!(
-            "{cause}\n{rejection}Line {first_line} is the first that was not acknowledged. Later ones may have been \
-             written, which --sync prevents."
-        ))
-    }
-}
-
 impl Tool for Options {
     /// Like Kafka's script it reports records that are lost, and ends with exit code 0 all the same; with `--sync` it ends
     /// at the first one.
@@ -328,8 +300,8 @@ struct LineProducer<'a> {
     lines: LineSplitter,
     /// Opened by the first record, so that an empty input creates no topic.
     open: Option<(Producer, mpsc::UnboundedReceiver<Delivery>)>,
-    /// The loss with the lowest line number, if losses end the tool. Later ones may only be its consequence.
-    first_loss: Option<LostLines>,
+    /// Recorded only if a loss ends the tool.
+    outcomes: LineOutcomes,
     has_warned_of_encoding: bool,
     has_warned_of_return: bool,
 }
@@ -344,8 +316,8 @@ impl LineProducer<'_> {
                 biased;
                 () = stopping.cancelled() => break,
                 Some(delivery) = delivered => {
-                    self.settle(delivery)?;
-                    self.check_losses()?;
+                    self.options.settle(delivery, &mut self.outcomes)?;
+                    self.options.check(&self.outcomes)?;
                 }
                 chunk = chunks.recv() => {
                     let Some(chunk) = chunk else {
@@ -422,7 +394,7 @@ impl LineProducer<'_> {
 
     async fn send(&mut self, records: &mut VecDeque<ProducerRecord>) -> Result<(), Failure> {
         while !records.is_empty() {
-            let (producer, _) = match &mut self.open {
+            let (producer, deliveries) = match &mut self.open {
                 Some(open) => open,
                 none => none.insert(
                     Producer::open(&self.cluster, &self.options.topic, self.config.clone())
@@ -430,7 +402,23 @@ impl LineProducer<'_> {
                         .map_err(|failure| self.options.explain(failure))?,
                 ),
             };
-            match producer.send_all(records).await {
+
+            let sent = {
+                let mut sending = producer.send_all(records);
+                // After a loss, further lines would take the freed buffer and wait for delivery timeouts of their own.
+                loop {
+                    tokio::select! {
+                        biased;
+                        Some(delivery) = deliveries.recv() => {
+                            self.options.settle(delivery, &mut self.outcomes)?;
+                            self.options.check(&self.outcomes)?;
+                        }
+                        sent = &mut sending => break sent,
+                    }
+                }
+            };
+
+            match sent {
                 Err(failure) if failure.code() == Some(ErrorCode::MessageTooLarge) => {
                     let ProducerRecord { key, value, tag, .. } = records.pop_front().unwrap_or_default();
                     if self.options.ends_at_loss() {
@@ -446,44 +434,37 @@ impl LineProducer<'_> {
 
     /// Waits for the outcome of all records that were sent.
     async fn flush(&mut self) -> Result<(), Failure> {
-        let Some((producer, _)) = &mut self.open else { return Ok(()) };
+        let Some((producer, deliveries)) = &mut self.open else { return Ok(()) };
         producer.flush().await;
 
-        // Another partition may report the loss of an earlier line last.
-        while let Some(delivery) = self.open.as_mut().and_then(|(_, deliveries)| deliveries.try_recv().ok()) {
-            self.settle(delivery)?;
+        while let Ok(delivery) = deliveries.try_recv() {
+            self.options.settle(delivery, &mut self.outcomes)?;
         }
-        self.check_losses()
-    }
-
-    /// Prints the records of a failed delivery, or keeps its loss for [`Self::check_losses`].
-    fn settle(&mut self, delivery: Delivery) -> Result<(), Failure> {
-        let Delivery { records, result: Err(cause), invalid_index, .. } = delivery else { return Ok(()) };
-        if !self.options.ends_at_loss() {
-            return records.iter().try_for_each(|sent| {
-                self.options.print_loss(sent.key.as_ref(), sent.value.as_ref(), &cause)
-            });
-        }
-
-        let line_at = |index: usize| records.get(index).map(|sent| sent.tag);
-        let Some(first_line) = line_at(0) else { return Err(cause) };
-        if self.first_loss.as_ref().is_none_or(|loss| first_line < loss.first_line) {
-            let invalid_line = invalid_index.and_then(line_at);
-            self.first_loss =
-                Some(LostLines { first_line, invalid_line, cause: self.options.explain(cause) });
-        }
-        Ok(())
-    }
-
-    fn check_losses(&self) -> Result<(), Failure> {
-        match &self.first_loss {
-            Some(loss) => Err(loss.error(self.options.sync)),
-            None => Ok(()),
-        }
+        self.options.check(&self.outcomes)
     }
 }
 
 impl Options {
+    /// Records the outcome for [`Self::check`] if a loss ends the tool, and otherwise prints the lost records.
+    fn settle(&self, delivery: Delivery, outcomes: &mut LineOutcomes) -> Result<(), Failure> {
+        if self.ends_at_loss() {
+            outcomes.record(delivery);
+            return Ok(());
+        }
+
+        let Err(failure) = delivery.result else { return Ok(()) };
+        delivery
+            .records
+            .iter()
+            .try_for_each(|sent| self.print_loss(sent.key.as_ref(), sent.value.as_ref(), &failure))
+    }
+
+    /// Fails if a line was lost.
+    fn check(&self, outcomes: &LineOutcomes) -> Result<(), Failure> {
+        let Some((cause, summary)) = outcomes.loss() else { return Ok(()) };
+        Err(Failure::Failed(format!("{}\n{summary}", self.explain(cause.clone()))))
+    }
+
     /// A user who may write to no topic is refused a producer id, with an error that names the cluster.
     fn explain(&self, failure: Failure) -> Failure {
         let is_denied = failure.code() == Some(ErrorCode::ClusterAuthorizationFailed);
