@@ -147,7 +147,7 @@ fn produce_names_the_line_that_the_broker_rejects_and_the_first_that_is_lost() {
     // A compacted topic rejects a batch for a record without a key.
     let input = "seq -f %g:v 30000; echo N:v; echo later:v";
     let (is_ok, _, error) = run(&broker, &format!("klamm produce t {options} < <({input})"));
-    assert!(!is_ok && error.contains("rejected line 30001,"), "{error}");
+    assert!(!is_ok && error.contains("Line 30001: topic t: "), "{error}");
 
     let (_, offsets, _) = run(&broker, "klamm get-offsets --topic t");
     let stored: u32 = offsets.trim().trim_start_matches("t:0:").parse().expect("an offset");
@@ -176,6 +176,18 @@ fn produce_sends_no_line_that_waited_for_the_buffer_of_a_lost_one() {
 
     assert!(!is_ok && error.contains("Line 1 was not written"), "{error}");
     assert_eq!(run(&broker, "klamm get-offsets --topic t").1.trim(), "t:0:0");
+}
+
+#[test]
+fn produce_names_the_last_line_that_it_wrote_before_a_signal() {
+    let broker = Klamm::spawn(&["--topic", "t:1"]);
+    // The input stays open, so only the signal ends the tool.
+    let line = r#"input=$(mktemp -u); mkfifo $input; "$0" produce t --batch-size 0 < $input & exec 3> $input; rm $input
+                  seq 3 >&3; klamm consume t --max-messages 3; kill $!; wait"#;
+
+    let (_, _, error) = run(&broker, line);
+
+    assert!(error.contains("The lines up to line 3 were written."), "{error}");
 }
 
 #[test]

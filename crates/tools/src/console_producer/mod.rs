@@ -28,7 +28,7 @@ use klamm_command::signals::{exit_by, supervise};
 use klamm_command::warn;
 use klamm_record_io::line_reader::LineReader;
 use klamm_record_io::line_splitter::LineSplitter;
-use outcomes::LineOutcomes;
+use outcomes::{LineOutcomes, LossCause};
 use schemas::{ProducerSchemas, take_requested_schemas, warn_of_unused_schemas};
 
 /// The reader of Kafka's tool.
@@ -281,6 +281,11 @@ fn refused_line(number: u64, cause: &str) -> Failure {
     Failure::Failed(format!("Could not write line {number}: {cause}\nNeither it nor a later line was sent."))
 }
 
+/// Fails if a line was lost. Its cause has been printed.
+fn check_losses(outcomes: &LineOutcomes) -> Result<(), Failure> {
+    outcomes.loss_summary().map_or(Ok(()), |summary| Err(Failure::Failed(summary)))
+}
+
 impl Tool for Options {
     /// Like Kafka's script it reports records that are lost, and ends with exit code 0 all the same; with `--sync` it ends
     /// at the first one.
@@ -317,7 +322,7 @@ impl LineProducer<'_> {
                 () = stopping.cancelled() => break,
                 Some(delivery) = delivered => {
                     self.options.settle(delivery, &mut self.outcomes)?;
-                    self.options.check(&self.outcomes)?;
+                    check_losses(&self.outcomes)?;
                 }
                 chunk = chunks.recv() => {
                     let Some(chunk) = chunk else {
@@ -336,6 +341,12 @@ impl LineProducer<'_> {
         if let Ok(chunk) = chunks.try_recv() {
             self.lines.push(&chunk?);
             self.send_lines().await?;
+            self.flush().await?;
+        }
+
+        let last_line = self.reader.lines.line_number();
+        if self.options.is_strict && last_line > 0 {
+            writeln!(io::stderr(), "The lines up to line {last_line} were written.")?;
         }
 
         let bytes = self.lines.partial_bytes();
@@ -411,7 +422,7 @@ impl LineProducer<'_> {
                         biased;
                         Some(delivery) = deliveries.recv() => {
                             self.options.settle(delivery, &mut self.outcomes)?;
-                            self.options.check(&self.outcomes)?;
+                            check_losses(&self.outcomes)?;
                         }
                         sent = &mut sending => break sent,
                     }
@@ -440,15 +451,18 @@ impl LineProducer<'_> {
         while let Ok(delivery) = deliveries.try_recv() {
             self.options.settle(delivery, &mut self.outcomes)?;
         }
-        self.options.check(&self.outcomes)
+        check_losses(&self.outcomes)
     }
 }
 
 impl Options {
-    /// Records the outcome for [`Self::check`] if a loss ends the tool, and otherwise prints the lost records.
+    /// Records the outcome for [`check_losses`] if a loss ends the tool, and otherwise prints the lost records.
     fn settle(&self, delivery: Delivery, outcomes: &mut LineOutcomes) -> Result<(), Failure> {
         if self.ends_at_loss() {
-            outcomes.record(delivery);
+            // At once, as the outcome of the other lines may take a delivery timeout.
+            if let Some(LossCause { place, failure }) = outcomes.record(delivery) {
+                writeln!(io::stderr(), "{place}: {}", self.explain(failure))?;
+            }
             return Ok(());
         }
 
@@ -457,12 +471,6 @@ impl Options {
             .records
             .iter()
             .try_for_each(|sent| self.print_loss(sent.key.as_ref(), sent.value.as_ref(), &failure))
-    }
-
-    /// Fails if a line was lost.
-    fn check(&self, outcomes: &LineOutcomes) -> Result<(), Failure> {
-        let Some((cause, summary)) = outcomes.loss() else { return Ok(()) };
-        Err(Failure::Failed(format!("{}\n{summary}", self.explain(cause.clone()))))
     }
 
     /// A user who may write to no topic is refused a producer id, with an error that names the cluster.

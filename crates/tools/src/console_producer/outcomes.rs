@@ -1,61 +1,85 @@
 //! Sums up which lines were written, so that a user can resume after a loss. Deterministic.
 
+use klamm_base::error::ErrorCode;
 use klamm_client::failure::Failure;
 use klamm_client::producer::Delivery;
+
+/// Lost lines are listed up to this many ranges, which takes about 10 KB. More are only counted.
+const LISTED_RANGES_MAX: usize = 1_000;
 
 /// Outcome of the lines that were sent. The tag of each record is its line number.
 #[derive(Debug, Default)]
 pub(super) struct LineOutcomes {
     last_line: u64,
     has_written: bool,
-    lost: Option<LostLines>,
+    /// The producer's buffer bounds their number, as the first loss ends the input.
+    lost_lines: Vec<u64>,
+    /// True if the broker may have stored lost lines, as after a timeout.
+    is_uncertain: bool,
+    /// Codes of the causes so far; `None` stands for all errors without one.
+    cause_codes: Vec<Option<ErrorCode>>,
 }
 
-/// The lines of all batches that were not acknowledged.
+/// Cause of a loss.
 #[derive(Debug)]
-struct LostLines {
-    first_line: u64,
-    last_line: u64,
-    count: u64,
-    /// False if the broker may have stored some of them, as after a timeout.
-    are_rejected: bool,
-    /// Error of the batch with the first line. Later errors may only be its consequence.
-    cause: Failure,
-    /// The line for which the broker has rejected that batch, if it has named one.
-    invalid_line: Option<u64>,
+pub(super) struct LossCause {
+    /// The line or the batch that has failed.
+    pub place: String,
+    pub failure: Failure,
 }
 
 impl LineOutcomes {
-    pub(super) fn record(&mut self, delivery: Delivery) {
+    /// Returns the cause of a loss, unless an earlier one had the same error code.
+    pub(super) fn record(&mut self, delivery: Delivery) -> Option<LossCause> {
         let Delivery { records, result, is_rejected, invalid_index, .. } = delivery;
-        let (Some(first), Some(last)) = (records.first(), records.last()) else { return };
-        self.last_line = self.last_line.max(last.tag);
+        self.last_line = self.last_line.max(records.last()?.tag);
 
-        let Err(cause) = result else {
+        let Err(failure) = result else {
             self.has_written = true;
-            return;
+            return None;
         };
-        let batch = LostLines {
-            first_line: first.tag,
-            last_line: last.tag,
-            count: records.len() as u64,
-            are_rejected: is_rejected,
-            cause,
-            invalid_line: invalid_index.and_then(|index| records.get(index)).map(|record| record.tag),
+        self.lost_lines.extend(records.iter().map(|record| record.tag));
+        self.is_uncertain |= !is_rejected;
+
+        if self.cause_codes.contains(&failure.code()) {
+            return None;
+        }
+        self.cause_codes.push(failure.code());
+
+        let place = match (invalid_index.and_then(|index| records.get(index)), records.as_slice()) {
+            (Some(record), _) | (None, [record]) => format!("Line {}", record.tag),
+            (None, _) => format!("Batch from line {}", records.first()?.tag),
         };
-        self.lost = Some(match self.lost.take() {
-            Some(lost) => lost.merge(batch),
-            None => batch,
-        });
+        Some(LossCause { place, failure })
     }
 
-    /// Returns the cause of the first loss and a summary, which is final once every line has an outcome.
-    pub(super) fn loss(&self) -> Option<(&Failure, String)> {
-        let lost = self.lost.as_ref()?;
-        let mut summary = lost.describe();
+    /// Describes the losses, if there are any. This is final once every line has an outcome.
+    pub(super) fn loss_summary(&self) -> Option<String> {
+        let ranges = ranges_of(self.lost_lines.clone());
+        let first_line = ranges.first()?.0;
+        let last_line = ranges.last()?.1;
 
-        let are_others_earlier = lost.is_contiguous() && lost.last_line == self.last_line;
-        let others = match (self.has_written, are_others_earlier) {
+        let subject = if first_line == last_line {
+            format!("Line {first_line} was")
+        } else if ranges.len() == 1 {
+            format!("Lines {first_line} to {last_line} were")
+        } else {
+            format!("{} of the lines {first_line} to {last_line} were", self.lost_lines.len())
+        };
+        let outcome = if self.is_uncertain {
+            "not acknowledged. Before you send a line again, check whether it was written."
+        } else {
+            "not written."
+        };
+        let mut paragraphs = vec![format!("{subject} {outcome}")];
+
+        if (2..=LISTED_RANGES_MAX).contains(&ranges.len()) {
+            let texts: Vec<_> = ranges.iter().map(range_text).collect();
+            paragraphs.push(format!("Their numbers: {}", texts.join(",")));
+        }
+
+        let are_others_earlier = ranges.len() == 1 && last_line == self.last_line;
+        paragraphs.push(match (self.has_written, are_others_earlier) {
             (false, _) => "No later line was sent.".to_owned(),
             (true, true) => "The earlier lines were written, and no later one was sent.".to_owned(),
             (true, false) => format!(
@@ -63,49 +87,19 @@ impl LineOutcomes {
                  after one has failed.",
                 self.last_line
             ),
-        };
-        summary.push('\n');
-        summary.push_str(&others);
-        Some((&lost.cause, summary))
+        });
+        Some(paragraphs.join("\n"))
     }
 }
 
-impl LostLines {
-    fn merge(self, other: Self) -> Self {
-        let last_line = self.last_line.max(other.last_line);
-        let count = self.count + other.count;
-        let are_rejected = self.are_rejected && other.are_rejected;
+/// Returns the first and the last number of each run of consecutive lines, in order.
+fn ranges_of(mut lines: Vec<u64>) -> Vec<(u64, u64)> {
+    lines.sort_unstable();
+    lines.chunk_by(|line, next| line + 1 == *next).map(|run| (run[0], run[run.len() - 1])).collect()
+}
 
-        let earlier = if self.first_line < other.first_line { self } else { other };
-        Self { last_line, count, are_rejected, ..earlier }
-    }
-
-    fn is_contiguous(&self) -> bool {
-        self.count == self.last_line - self.first_line + 1
-    }
-
-    fn describe(&self) -> String {
-        let Self { first_line, last_line, count, .. } = self;
-        let subject = if *count == 1 {
-            format!("Line {first_line} was")
-        } else if self.is_contiguous() {
-            format!("Lines {first_line} to {last_line} were")
-        } else {
-            format!("{count} of the lines {first_line} to {last_line} were")
-        };
-
-        let outcome = if self.are_rejected {
-            "not written."
-        } else {
-            "not acknowledged. Before you send a line again, check whether it was written."
-        };
-        match self.invalid_line {
-            Some(line) if *count > 1 => {
-                format!("The broker rejected line {line}, and with it the whole batch. {subject} {outcome}")
-            }
-            _ => format!("{subject} {outcome}"),
-        }
-    }
+fn range_text(&(first, last): &(u64, u64)) -> String {
+    if first == last { first.to_string() } else { format!("{first}-{last}") }
 }
 
 #[cfg(test)]
@@ -116,62 +110,89 @@ mod tests {
 
     use super::*;
 
-    /// The lines of a batch, and "written", "rejected" or "expired".
+    /// The lines of a batch, and "written", "rejected" (for its last line) or "expired".
     type Batch<'a> = (&'a [u64], &'a str);
 
     fn delivery((lines, outcome): Batch<'_>) -> Delivery {
         let record = |line: &u64| SentRecord { key: None, value: None, tag: *line, at: Instant::now() };
+        let code = if outcome == "rejected" { ErrorCode::InvalidRecord } else { ErrorCode::RequestTimedOut };
+        let failure = Failure::Refused { code, message: outcome.to_owned() };
         Delivery {
             partition: 0,
             records: lines.iter().map(record).collect(),
-            result: if outcome == "written" { Ok(0) } else { Err(Failure::Failed(outcome.to_owned())) },
+            result: if outcome == "written" { Ok(0) } else { Err(failure) },
             is_rejected: outcome == "rejected",
             invalid_index: (outcome == "rejected").then_some(lines.len() - 1),
         }
     }
 
-    /// Returns the error, which must not depend on the order of the deliveries.
-    fn error(batches: &[Batch<'_>]) -> Option<String> {
-        let error_in = |order: &mut dyn Iterator<Item = &Batch<'_>>| {
-            let mut outcomes = LineOutcomes::default();
-            order.for_each(|batch| outcomes.record(delivery(*batch)));
-            outcomes.loss().map(|(cause, summary)| format!("{cause}\n{summary}"))
-        };
+    /// Returns the summary, which must not depend on the order of the deliveries.
+    fn summary(batches: &[Batch<'_>]) -> Option<String> {
+        let mut forwards = LineOutcomes::default();
+        let mut backwards = LineOutcomes::default();
+        for (batch, opposite) in batches.iter().zip(batches.iter().rev()) {
+            forwards.record(delivery(*batch));
+            backwards.record(delivery(*opposite));
+        }
 
-        let error = error_in(&mut batches.iter());
-        assert_eq!(error, error_in(&mut batches.iter().rev()));
-        error
+        assert_eq!(forwards.loss_summary(), backwards.loss_summary());
+        forwards.loss_summary()
+    }
+
+    #[test]
+    fn each_kind_of_cause_is_reported_once_with_its_line() {
+        let mut outcomes = LineOutcomes::default();
+        let batches: [Batch<'_>; 4] =
+            [(&[1], "written"), (&[2, 3], "rejected"), (&[4], "rejected"), (&[5, 6], "expired")];
+
+        let causes: Vec<_> = batches
+            .into_iter()
+            .filter_map(|batch| outcomes.record(delivery(batch)))
+            .map(|LossCause { place, failure }| format!("{place}: {failure}"))
+            .collect();
+
+        assert_eq!(causes, ["Line 3: rejected", "Batch from line 5: expired"]);
     }
 
     #[test]
     fn written_lines_are_no_loss() {
-        assert_eq!(error(&[(&[1, 2], "written")]), None);
+        assert_eq!(summary(&[(&[1, 2], "written")]), None);
     }
 
     #[test]
-    fn a_loss_at_the_end_is_named_exactly() {
+    fn a_loss_at_the_end_is_one_range() {
         assert_eq!(
-            error(&[(&[1], "rejected")]).as_deref(),
-            Some("rejected\nLine 1 was not written.\nNo later line was sent.")
+            summary(&[(&[1], "rejected")]).as_deref(),
+            Some("Line 1 was not written.\nNo later line was sent.")
         );
         assert_eq!(
-            error(&[(&[1], "written"), (&[2, 3], "rejected"), (&[4], "rejected")]).as_deref(),
+            summary(&[(&[1], "written"), (&[2, 3], "rejected"), (&[4], "rejected")]).as_deref(),
             Some(
-                "rejected\nThe broker rejected line 3, and with it the whole batch. Lines 2 to 4 were not written.\n\
-                 The earlier lines were written, and no later one was sent."
+                "Lines 2 to 4 were not written.\nThe earlier lines were written, and no later one was sent."
             )
         );
     }
 
     #[test]
-    fn losses_between_written_lines_are_counted() {
+    fn losses_between_written_lines_are_listed() {
         assert_eq!(
-            error(&[(&[1, 4], "written"), (&[2, 5], "expired"), (&[3], "rejected")]).as_deref(),
+            summary(&[(&[1, 4], "written"), (&[2, 5], "expired"), (&[3], "rejected")]).as_deref(),
             Some(
-                "expired\n3 of the lines 2 to 5 were not acknowledged. Before you send a line again, check whether it \
-                 was written.\nThe other lines up to line 5 were written, and no later one was sent. With --sync, no \
-                 line is sent after one has failed."
+                "3 of the lines 2 to 5 were not acknowledged. Before you send a line again, check whether it was \
+                 written.\nTheir numbers: 2-3,5\nThe other lines up to line 5 were written, and no later one was sent. \
+                 With --sync, no line is sent after one has failed."
             )
         );
+    }
+
+    #[test]
+    fn too_many_ranges_are_only_counted() {
+        for (count, is_listed) in [(1_000, true), (1_001, false)] {
+            let lines: Vec<u64> = (1..=count).map(|number| 2 * number).collect();
+            let summary = summary(&[(&lines, "rejected")]).expect("a loss");
+
+            assert!(summary.starts_with(&format!("{count} of the lines 2 to ")), "{summary}");
+            assert_eq!(summary.contains("Their numbers: 2,4,"), is_listed);
+        }
     }
 }
