@@ -22,8 +22,10 @@ pub async fn supervise(
     let mut signals = Interrupts::new()?;
     let mut tool = pin!(tool);
     let number = tokio::select! {
-        ended = &mut tool => return ended.map(|()| None),
+        // The tool must not go on before it has learnt of a signal that has arrived.
+        biased;
         number = signals.receive() => number,
+        ended = &mut tool => return ended.map(|()| None),
     };
     stopping.cancel();
     let again = async {

@@ -191,6 +191,21 @@ fn produce_names_the_last_line_that_it_wrote_before_a_signal() {
 }
 
 #[test]
+fn produce_drops_the_partial_line_of_a_source_that_the_same_signal_ended() {
+    let broker = Klamm::spawn(&["--topic", "t:1"]);
+    // The tool is suspended, so that it finds the end of its input and the signal at the same time.
+    let line = r#"input=$(mktemp -u); mkfifo $input; "$0" produce t --batch-size 0 < $input & exec 3> $input; rm $input
+                  printf 'whole\npart' >&3
+                  until [ "$(klamm get-offsets --topic t)" = t:0:$1 ]; do :; done
+                  kill -STOP $!; kill $!; exec 3>&-; kill -CONT $!; wait"#;
+
+    for round in 1..=10 {
+        let (_, _, error) = run(&broker, &format!("set {round}; {line}"));
+        assert!(error.contains("was not sent (4 bytes)"), "round {round}: {error}");
+    }
+}
+
+#[test]
 fn produce_warns_once_of_each_change_to_its_input() {
     let broker = Klamm::spawn(&[]);
 

@@ -7,13 +7,18 @@ mod schemas;
 mod tests;
 
 use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::future::pending;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_registry_client::{RegistryClient, Scalar};
 use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::serde_properties::format_of;
@@ -33,6 +38,10 @@ use schemas::{ProducerSchemas, take_requested_schemas, warn_of_unused_schemas};
 
 /// The reader of Kafka's tool.
 const READER: &str = "org.apache.kafka.tools.LineMessageReader";
+/// Ctrl-C ends the writer of a pipe too, possibly within a line. The signal may be handled this long after that end.
+const SIGNAL_DELAY_MAX: Duration = Duration::from_millis(50);
+/// Time after a signal from which the tool would seem to hang.
+const SLOW_STOP: Duration = Duration::from_secs(2);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -213,7 +222,7 @@ impl Options {
             Box::pin(warn_of_unused_schemas(&self, &cluster, reader.lines.parses_key)).await?;
         }
 
-        let mut writer = LineProducer {
+        let writer = LineProducer {
             options: &self,
             cluster,
             config,
@@ -224,15 +233,7 @@ impl Options {
             has_warned_of_encoding: false,
             has_warned_of_return: false,
         };
-        let stopping = CancellationToken::new();
-        let write = async {
-            let copied = writer.copy(&stopping).await;
-            // Lines that were read before an error are written too.
-            let flushed = writer.flush().await;
-            // Their loss takes precedence, or the user would resume at the line of the other error.
-            flushed.and(copied)
-        };
-        exit_by(supervise(&stopping, write).await?)
+        writer.run().await
     }
 }
 
@@ -281,11 +282,6 @@ fn refused_line(number: u64, cause: &str) -> Failure {
     Failure::Failed(format!("Could not write line {number}: {cause}\nNeither it nor a later line was sent."))
 }
 
-/// Fails if a line was lost. Its cause has been printed.
-fn check_losses(outcomes: &LineOutcomes) -> Result<(), Failure> {
-    outcomes.loss_summary().map_or(Ok(()), |summary| Err(Failure::Failed(summary)))
-}
-
 impl Tool for Options {
     /// Like Kafka's script it reports records that are lost, and ends with exit code 0 all the same; with `--sync` it ends
     /// at the first one.
@@ -312,7 +308,45 @@ struct LineProducer<'a> {
 }
 
 impl LineProducer<'_> {
-    /// Sends the lines of standard input until it ends or the tool is stopped.
+    /// Writes standard input. If that ends early, tells the user where to resume.
+    async fn run(mut self) -> Result<(), Failure> {
+        let stopping = CancellationToken::new();
+        let options = self.options;
+        let mut is_flushed = false;
+        let write = async {
+            let copied = self.copy(&stopping).await;
+            // Lines that were read before an error are written too.
+            let flushed = self.flush().await;
+            is_flushed = true;
+            flushed.and(copied)
+        };
+        let write = async {
+            tokio::select! {
+                written = write => written,
+                never = announce_slow_stop(&stopping), if options.is_strict => match never {},
+            }
+        };
+        let ended = supervise(&stopping, write).await;
+
+        // A loss takes precedence, or the user would resume at the line of a later error.
+        if is_flushed && let Some(summary) = self.outcomes.loss_summary() {
+            return Err(Failure::Failed(summary));
+        }
+
+        match (ended, self.outcomes.progress().filter(|_| options.is_strict)) {
+            (Ok(Some(signal)), Some(progress)) => {
+                writeln!(io::stderr(), "{progress}")?;
+                exit_by(Some(signal))
+            }
+            (Err(Failure::Failed(error)), Some(progress)) => {
+                let later = if is_flushed { "" } else { " Later ones may have been written too." };
+                Err(Failure::Failed(format!("{error}\n{progress}{later}")))
+            }
+            (ended, _) => exit_by(ended?),
+        }
+    }
+
+    /// Sends the lines of standard input until it ends, a line is lost, or the tool is stopped.
     async fn copy(&mut self, stopping: &CancellationToken) -> Result<(), Failure> {
         let mut chunks = read_chunks();
         loop {
@@ -320,18 +354,25 @@ impl LineProducer<'_> {
             tokio::select! {
                 biased;
                 () = stopping.cancelled() => break,
-                Some(delivery) = delivered => {
-                    self.options.settle(delivery, &mut self.outcomes)?;
-                    check_losses(&self.outcomes)?;
-                }
+                Some(delivery) = delivered => self.options.settle(delivery, &mut self.outcomes)?,
                 chunk = chunks.recv() => {
                     let Some(chunk) = chunk else {
+                        let is_cut_off = self.lines.partial_bytes() > 0
+                            && timeout(SIGNAL_DELAY_MAX, stopping.cancelled()).await.is_ok();
+                        if is_cut_off {
+                            break;
+                        }
+
                         self.lines.end();
                         return self.send_lines().await;
                     };
                     self.lines.push(&chunk?);
                     self.send_lines().await?;
                 }
+            }
+
+            if self.outcomes.has_loss() {
+                return Ok(());
             }
         }
 
@@ -341,16 +382,10 @@ impl LineProducer<'_> {
         if let Ok(chunk) = chunks.try_recv() {
             self.lines.push(&chunk?);
             self.send_lines().await?;
-            self.flush().await?;
-        }
-
-        let last_line = self.reader.lines.line_number();
-        if self.options.is_strict && last_line > 0 {
-            writeln!(io::stderr(), "The lines up to line {last_line} were written.")?;
         }
 
         let bytes = self.lines.partial_bytes();
-        if bytes > 0 {
+        if bytes > 0 && !self.outcomes.has_loss() {
             writeln!(io::stderr(), "The last line was incomplete and was not sent ({bytes} bytes)")?;
         }
         Ok(())
@@ -390,8 +425,13 @@ impl LineProducer<'_> {
             return parsed;
         }
 
-        while let Some(line) = self.lines.pop() {
+        while !self.outcomes.has_loss()
+            && let Some(line) = self.lines.pop()
+        {
             if self.reader.skips(line) {
+                if self.options.ends_at_loss() {
+                    self.outcomes.mark_done(self.reader.lines.line_number());
+                }
                 continue;
             }
             records.push_back(self.reader.read(line).await?);
@@ -403,8 +443,9 @@ impl LineProducer<'_> {
         Ok(())
     }
 
+    /// Queues records until a line is lost. Further ones would wait for delivery timeouts of their own.
     async fn send(&mut self, records: &mut VecDeque<ProducerRecord>) -> Result<(), Failure> {
-        while !records.is_empty() {
+        while !records.is_empty() && !self.outcomes.has_loss() {
             let (producer, deliveries) = match &mut self.open {
                 Some(open) => open,
                 none => none.insert(
@@ -414,20 +455,18 @@ impl LineProducer<'_> {
                 ),
             };
 
-            let sent = {
-                let mut sending = producer.send_all(records);
-                // After a loss, further lines would take the freed buffer and wait for delivery timeouts of their own.
-                loop {
-                    tokio::select! {
-                        biased;
-                        Some(delivery) = deliveries.recv() => {
-                            self.options.settle(delivery, &mut self.outcomes)?;
-                            check_losses(&self.outcomes)?;
-                        }
-                        sent = &mut sending => break sent,
-                    }
+            let mut sending = producer.send_all(records);
+            let sent = loop {
+                tokio::select! {
+                    biased;
+                    Some(delivery) = deliveries.recv() => self.options.settle(delivery, &mut self.outcomes)?,
+                    sent = &mut sending => break sent,
+                }
+                if self.outcomes.has_loss() {
+                    return Ok(());
                 }
             };
+            drop(sending);
 
             match sent {
                 Err(failure) if failure.code() == Some(ErrorCode::MessageTooLarge) => {
@@ -446,22 +485,41 @@ impl LineProducer<'_> {
     /// Waits for the outcome of all records that were sent.
     async fn flush(&mut self) -> Result<(), Failure> {
         let Some((producer, deliveries)) = &mut self.open else { return Ok(()) };
-        producer.flush().await;
+
+        let mut flushing = pin!(producer.flush());
+        loop {
+            tokio::select! {
+                Some(delivery) = deliveries.recv() => self.options.settle(delivery, &mut self.outcomes)?,
+                () = &mut flushing => break,
+            }
+        }
 
         while let Ok(delivery) = deliveries.try_recv() {
             self.options.settle(delivery, &mut self.outcomes)?;
         }
-        check_losses(&self.outcomes)
+        Ok(())
     }
 }
 
+/// Tells the user why the tool is still running after a signal. Never returns.
+async fn announce_slow_stop(stopping: &CancellationToken) -> Infallible {
+    stopping.cancelled().await;
+    sleep(SLOW_STOP).await;
+
+    // The lines matter more than this notice.
+    let _ =
+        writeln!(io::stderr(), "Writing the lines that were already read. Interrupt again to stop at once.");
+    pending().await
+}
+
 impl Options {
-    /// Records the outcome for [`check_losses`] if a loss ends the tool, and otherwise prints the lost records.
+    /// Records the outcome if a loss ends the tool, and otherwise prints the lost records.
     fn settle(&self, delivery: Delivery, outcomes: &mut LineOutcomes) -> Result<(), Failure> {
         if self.ends_at_loss() {
             // At once, as the outcome of the other lines may take a delivery timeout.
             if let Some(LossCause { place, failure }) = outcomes.record(delivery) {
-                writeln!(io::stderr(), "{place}: {}", self.explain(failure))?;
+                // If this fails, the exit code still shows the loss.
+                let _ = writeln!(io::stderr(), "{place}: {}", self.explain(failure));
             }
             return Ok(());
         }

@@ -1,17 +1,20 @@
 //! Sums up which lines were written, so that a user can resume after a loss. Deterministic.
 
+use std::collections::VecDeque;
+
 use klamm_base::error::ErrorCode;
 use klamm_client::failure::Failure;
 use klamm_client::producer::Delivery;
-
-/// Lost lines are listed up to this many ranges, which takes about 10 KB. More are only counted.
-const LISTED_RANGES_MAX: usize = 1_000;
 
 /// Outcome of the lines that were sent. The tag of each record is its line number.
 #[derive(Debug, Default)]
 pub(super) struct LineOutcomes {
     last_line: u64,
     has_written: bool,
+    /// All lines up to this one are written or skipped.
+    done_up_to: u64,
+    /// The same for each later line, as partitions respond in any order.
+    is_done: VecDeque<bool>,
     /// The producer's buffer bounds their number, as the first loss ends the input.
     lost_lines: Vec<u64>,
     /// True if the broker may have stored lost lines, as after a timeout.
@@ -36,6 +39,9 @@ impl LineOutcomes {
 
         let Err(failure) = result else {
             self.has_written = true;
+            for record in &records {
+                self.mark_done(record.tag);
+            }
             return None;
         };
         self.lost_lines.extend(records.iter().map(|record| record.tag));
@@ -53,7 +59,30 @@ impl LineOutcomes {
         Some(LossCause { place, failure })
     }
 
-    /// Describes the losses, if there are any. This is final once every line has an outcome.
+    /// Records that a line is written, or needs no record.
+    pub(super) fn mark_done(&mut self, line: u64) {
+        debug_assert!(line > self.done_up_to, "a line has two outcomes");
+        let index = (line - self.done_up_to - 1) as usize;
+        if index >= self.is_done.len() {
+            self.is_done.resize(index + 1, false);
+        }
+        self.is_done[index] = true;
+
+        while self.is_done.pop_front_if(|is_done| *is_done).is_some() {
+            self.done_up_to += 1;
+        }
+    }
+
+    pub(super) fn has_loss(&self) -> bool {
+        !self.lost_lines.is_empty()
+    }
+
+    /// Tells where to resume; `None` if no line is known to be written.
+    pub(super) fn progress(&self) -> Option<String> {
+        (self.done_up_to > 0).then(|| format!("The lines up to line {} were written.", self.done_up_to))
+    }
+
+    /// Describes the losses, if there are any. Every line that was sent must have its outcome.
     pub(super) fn loss_summary(&self) -> Option<String> {
         let ranges = ranges_of(self.lost_lines.clone());
         let first_line = ranges.first()?.0;
@@ -73,7 +102,7 @@ impl LineOutcomes {
         };
         let mut paragraphs = vec![format!("{subject} {outcome}")];
 
-        if (2..=LISTED_RANGES_MAX).contains(&ranges.len()) {
+        if ranges.len() > 1 {
             let texts: Vec<_> = ranges.iter().map(range_text).collect();
             paragraphs.push(format!("Their numbers: {}", texts.join(",")));
         }
@@ -186,13 +215,17 @@ mod tests {
     }
 
     #[test]
-    fn too_many_ranges_are_only_counted() {
-        for (count, is_listed) in [(1_000, true), (1_001, false)] {
-            let lines: Vec<u64> = (1..=count).map(|number| 2 * number).collect();
-            let summary = summary(&[(&lines, "rejected")]).expect("a loss");
+    fn progress_ends_before_the_first_line_without_an_outcome() {
+        let mut outcomes = LineOutcomes::default();
+        outcomes.record(delivery((&[2, 5], "written")));
+        assert_eq!(outcomes.progress(), None);
 
-            assert!(summary.starts_with(&format!("{count} of the lines 2 to ")), "{summary}");
-            assert_eq!(summary.contains("Their numbers: 2,4,"), is_listed);
-        }
+        outcomes.record(delivery((&[1], "written")));
+        // A blank line.
+        outcomes.mark_done(3);
+        assert_eq!(outcomes.progress().as_deref(), Some("The lines up to line 3 were written."));
+
+        outcomes.record(delivery((&[4], "written")));
+        assert_eq!(outcomes.progress().as_deref(), Some("The lines up to line 5 were written."));
     }
 }
