@@ -180,6 +180,10 @@ impl Options {
 
     /// Runs the tool, with this reader unless `--line-reader` names another.
     pub(crate) async fn produce(self, reader: &str) -> Result<(), Failure> {
+        self.write_input(reader).await.map_err(as_incomplete)
+    }
+
+    async fn write_input(self, reader: &str) -> Result<(), Failure> {
         let mut reader_properties =
             merged(self.reader_config.as_ref(), &[&self.reader_property, &self.property])?;
         let requested_schemas = if self.registry.is_some() {
@@ -282,12 +286,19 @@ fn refused_line(number: u64, cause: &str) -> Failure {
     Failure::Failed(format!("Could not write line {number}: {cause}\nNeither it nor a later line was sent."))
 }
 
+/// A closed pipe ends other tools with exit code 0, as their job is their output. Here, lines remain unwritten.
+fn as_incomplete(failure: Failure) -> Failure {
+    match failure {
+        Failure::Io { text, .. } => Failure::Failed(text),
+        other => other,
+    }
+}
+
 impl Tool for Options {
     /// Like Kafka's script it reports records that are lost, and ends with exit code 0 all the same; with `--sync` it ends
     /// at the first one.
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
-        self.warn(output)?;
-        output.flush()?;
+        self.warn(output).and_then(|()| Ok(output.flush()?)).map_err(as_incomplete)?;
         self.produce(READER).await
     }
 }
@@ -335,7 +346,7 @@ impl LineProducer<'_> {
 
         match (ended, self.outcomes.progress().filter(|_| options.is_strict)) {
             (Ok(Some(signal)), Some(progress)) => {
-                writeln!(io::stderr(), "{progress}")?;
+                notify(&progress);
                 exit_by(Some(signal))
             }
             (Err(Failure::Failed(error)), Some(progress)) => {
@@ -386,7 +397,7 @@ impl LineProducer<'_> {
 
         let bytes = self.lines.partial_bytes();
         if bytes > 0 && !self.outcomes.has_loss() {
-            writeln!(io::stderr(), "The last line was incomplete and was not sent ({bytes} bytes)")?;
+            notify(&format!("The last line was incomplete and was not sent ({bytes} bytes)"));
         }
         Ok(())
     }
@@ -501,14 +512,17 @@ impl LineProducer<'_> {
     }
 }
 
+/// Prints a line about a run whose exit code is not 0. Ctrl-C may have ended the reader of standard error too.
+fn notify(text: &str) {
+    let _ = writeln!(io::stderr(), "{text}");
+}
+
 /// Tells the user why the tool is still running after a signal. Never returns.
 async fn announce_slow_stop(stopping: &CancellationToken) -> Infallible {
     stopping.cancelled().await;
     sleep(SLOW_STOP).await;
 
-    // The lines matter more than this notice.
-    let _ =
-        writeln!(io::stderr(), "Writing the lines that were already read. Interrupt again to stop at once.");
+    notify("Writing the lines that were already read. Interrupt again to stop at once.");
     pending().await
 }
 
@@ -518,8 +532,7 @@ impl Options {
         if self.ends_at_loss() {
             // At once, as the outcome of the other lines may take a delivery timeout.
             if let Some(LossCause { place, failure }) = outcomes.record(delivery) {
-                // If this fails, the exit code still shows the loss.
-                let _ = writeln!(io::stderr(), "{place}: {}", self.explain(failure));
+                notify(&format!("{place}: {}", self.explain(failure)));
             }
             return Ok(());
         }
