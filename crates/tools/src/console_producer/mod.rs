@@ -288,10 +288,7 @@ fn refused_line(number: u64, cause: &str) -> Failure {
 
 /// A closed pipe ends other tools with exit code 0, as their job is their output. Here, lines remain unwritten.
 fn as_incomplete(failure: Failure) -> Failure {
-    match failure {
-        Failure::Io { text, .. } => Failure::Failed(text),
-        other => other,
-    }
+    if let Failure::Io { text, .. } = failure { Failure::Failed(text) } else { failure }
 }
 
 impl Tool for Options {

@@ -62,7 +62,7 @@ impl LineOutcomes {
     /// Records that a line is written, or needs no record.
     pub(super) fn mark_done(&mut self, line: u64) {
         debug_assert!(line > self.done_up_to, "a line has two outcomes");
-        let index = (line - self.done_up_to - 1) as usize;
+        let Ok(index) = usize::try_from(line - self.done_up_to - 1) else { return };
         if index >= self.is_done.len() {
             self.is_done.resize(index + 1, false);
         }
