@@ -5,7 +5,7 @@ use integration::cluster::fault::Fault;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{IncrementalAlterConfigsRequest, MetadataRequest};
 
-use super::client::{http, text};
+use super::client::{Security, http, text};
 use super::life::{Life, ORDERS, note, within};
 use super::model::{Checked, ensure};
 use super::monitoring::{alert_of, alert_on};
@@ -138,7 +138,13 @@ impl Life {
             }
         } else if !is_majority(controllers.iter().filter(|id| !is_absent(id)).count()) {
             unready.extend(witness);
-            alerts.extend(witness.map(|id| alert_on("KafkaNoQuorum", id)));
+            if let Some(id) = witness {
+                // A node that has just restarted may not have loaded its users, and then refuses every scrape.
+                let may_refuse_scrapes = self.setup.security != Security::None
+                    && has(id, |fault| matches!(fault, Fault::Unread(_)));
+                let names = if may_refuse_scrapes { "KafkaNoQuorum|KlammDown" } else { "KafkaNoQuorum" };
+                alerts.push(alert_on(names, id));
+            }
         } else if let Some(id) = witness.filter(|_| faults.iter().any(|(fault, _)| *fault == Fault::Hung)) {
             // A hung disk causes no outage until a request needs it, and its broker may have no replicas.
             let _ = write_metadata(cluster, id, "max.message.bytes", &value.to_string());

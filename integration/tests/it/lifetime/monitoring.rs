@@ -94,7 +94,8 @@ impl Scrape {
         );
         // A scrape and an evaluation are too costly for the usual pace of retries.
         test_rules(&[json!({"interval": "1m", "input_series": series, "promql_expr_test": tests})])
-            .inspect_err(|_| thread::sleep(6 * PACE))?;
+            .inspect_err(|_| thread::sleep(6 * PACE))
+            .map_err(|error| format!("{error}\nFailed scrapes: {:?}", self.errors))?;
         Ok(self)
     }
 }
@@ -103,9 +104,9 @@ fn firing(matchers: &str) -> String {
     format!(r#"ALERTS{{alertstate="firing",{matchers}}}"#)
 }
 
-/// Selector of an alert about one node.
-pub fn alert_on(name: &str, id: i32) -> String {
-    firing(&format!(r#"alertname="{name}",instance="{id}""#))
+/// Selector of the alerts about one node whose names match a regular expression.
+pub fn alert_on(names: &str, id: i32) -> String {
+    firing(&format!(r#"alertname=~"{names}",instance="{id}""#))
 }
 
 /// Selector of the alerts of which one must fire while a fault lasts; `None` if the fault need not cause an outage.
