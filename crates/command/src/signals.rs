@@ -22,7 +22,7 @@ pub async fn supervise(
     let mut signals = Interrupts::new()?;
     let mut tool = pin!(tool);
     let number = tokio::select! {
-        // The tool must not go on before it has learnt of a signal that has arrived.
+        // A pending signal must cancel `stopping` before the tool is polled again.
         biased;
         number = signals.receive() => number,
         ended = &mut tool => return ended.map(|()| None),
