@@ -365,10 +365,12 @@ impl TrackedPosition {
             self.attendance.forget_starts();
         }
 
+        // If the waiting record is deleted or skipped, the wait continues while a search looks for the next one.
+        let awaits_search = self.is_log_current && self.is_behind() && self.record.is_none();
         if self.has_waiting_record() {
             self.readable_since_ms.get_or_insert(now.monotonic_ms);
             self.waiting_since_ms.get_or_insert(now.monotonic_ms);
-        } else {
+        } else if !awaits_search {
             self.readable_since_ms = None;
             self.waiting_since_ms = None;
         }

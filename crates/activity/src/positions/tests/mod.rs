@@ -504,6 +504,24 @@ fn a_record_does_not_wait_while_its_member_works_through_a_backlog() {
 }
 
 #[test]
+fn deleting_the_waiting_record_changes_nothing_about_what_excuses_the_wait() {
+    for deletion_period in [1, 2, 6] {
+        // The member works through a backlog in the other partition, or keeps up with it.
+        for (growth, backlog, is_excused) in [(0, 1_000, true), (1, 1, false)] {
+            let mut world = World::with_records(100);
+            world.commit(0);
+            for step in 0..20 {
+                world.log_start = step / deletion_period;
+                world.set_other(member("a"), step, backlog + step * growth - growth);
+                let row = world.after(65);
+                assert!(!is_excused || row.waited_ms == Some(0), "{deletion_period} {step}");
+            }
+            assert_eq!(world.is_problem(), !is_excused, "{deletion_period} {growth}");
+        }
+    }
+}
+
+#[test]
 fn a_lasting_backlog_excuses_a_wait_only_until_the_member_reads_much_newer_records() {
     let mut world = World::with_records(10);
     world.commit(0);
