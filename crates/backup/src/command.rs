@@ -20,6 +20,7 @@ use crate::restore::{self, RestoreOrder};
 use crate::topics::{self, TopicOptions};
 use crate::{inspect, nodes, overlap};
 use klamm_base::platform::Interrupts;
+use klamm_base::process::streams;
 use klamm_base::process::{descriptors, local_path};
 use klamm_base::types::NodeId;
 use klamm_client::failure::Failure;
@@ -266,7 +267,7 @@ impl RunCommand for Backup {
                 let table = copying.supervise(work).await?;
                 print_padded(output, &table.columns, &table.rows)?;
                 output.flush()?;
-                return Ok(write!(io::stderr(), "{}", table.notes)?);
+                return Ok(write!(streams::stderr(), "{}", table.notes)?);
             }
 
             let work = move |pace: Pace<'_>| {

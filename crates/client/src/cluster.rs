@@ -1,7 +1,7 @@
 //! The cluster that a tool talks to: its nodes, and requests to the right one of them.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -25,6 +25,7 @@ use crate::transport::{Tcp, Transport};
 use crate::{Address, ClientError, Peer, PeerOptions, versions_request};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
+use klamm_base::process::streams;
 use klamm_base::types::{NodeId, TopicPartition};
 use klamm_config::listener::{SecurityProtocol, parse_host_port};
 use klamm_protocol::messages::Request;
@@ -137,7 +138,11 @@ impl Cluster {
                     return Err(failure);
                 }
                 if !is_reported {
-                    writeln!(io::stderr(), "{failure}; retrying for {} s", config.api_timeout.as_secs())?;
+                    writeln!(
+                        streams::stderr(),
+                        "{failure}; retrying for {} s",
+                        config.api_timeout.as_secs()
+                    )?;
                     is_reported = true;
                 }
                 sleep(pause).await;

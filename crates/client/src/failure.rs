@@ -60,6 +60,11 @@ impl Failure {
         self.is_temporary() || self.code().is_some_and(|code| code.is_retriable())
     }
 
+    /// True if the reader of a pipe has ended.
+    pub fn is_broken_pipe(&self) -> bool {
+        matches!(self, Self::Io { kind: io::ErrorKind::BrokenPipe, .. })
+    }
+
     /// Names what a broker has refused, which the standard messages do not.
     #[must_use]
     pub fn about(self, subject: &str) -> Self {

@@ -10,13 +10,28 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 
 pub use cluster::{Connect, connect, parse_with_default_cluster, with_default_cluster};
+use klamm_base::process::streams;
 use klamm_client::failure::Failure;
 pub use signals::exit_by;
 pub use table::print_padded;
 
 /// A command of klamm. The type has its options.
 pub trait RunCommand: clap::Parser {
+    fn on_closed_output(&self) -> OnClosedOutput {
+        OnClosedOutput::Continue
+    }
+
     fn run(self, output: Output<'_>) -> impl Future<Output = Result<(), Failure>>;
+}
+
+/// What a command does if the reader of its standard output ends, as `head` does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnClosedOutput {
+    /// It finishes its work, and its exit code tells the result.
+    Continue,
+    /// Its output is its only job, so it stops with exit code 0. A consumer needs this, or it would commit records that
+    /// nobody has received.
+    Stop,
 }
 
 /// A command in the list of all.
@@ -51,7 +66,8 @@ impl Subcommand {
         let matches = parse_with_default_cluster(T::command(), |command| command.try_get_matches_from(line));
         let options =
             matches.and_then(|matches| T::from_arg_matches(&matches)).unwrap_or_else(|error| error.exit());
-        execute_with(&format!("klamm {}", self.name), async |output| options.run(output).await)
+        let name = format!("klamm {}", self.name);
+        execute_with(&name, options.on_closed_output(), async |output| options.run(output).await)
     }
 }
 
@@ -62,21 +78,30 @@ pub const FAILED: i32 = 1;
 pub type Output<'a> = &'a mut (dyn Write + Send);
 
 /// Runs the command that is called as `name` in a runtime of its own, reports its failure, and returns its exit code.
-pub fn execute_with(name: &str, command: impl AsyncFnOnce(Output<'_>) -> Result<(), Failure>) -> i32 {
+pub fn execute_with(
+    name: &str,
+    on_closed_output: OnClosedOutput,
+    command: impl AsyncFnOnce(Output<'_>) -> Result<(), Failure>,
+) -> i32 {
     // One thread for connections and heartbeats, beside this one, which may wait for whoever reads the output.
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
     let runtime = match runtime {
         Ok(runtime) => runtime,
         Err(error) => return report(name, &error.into()),
     };
-    let mut output = io::BufWriter::new(io::stdout());
+
+    let stdout: Box<dyn Write + Send> = match on_closed_output {
+        OnClosedOutput::Continue => Box::new(streams::stdout()),
+        OnClosedOutput::Stop => Box::new(io::stdout()),
+    };
+    let mut output = io::BufWriter::new(stdout);
     let ended = runtime.block_on(Box::pin(command(&mut output)));
     let flushed = output.flush().map_err(Failure::from);
     runtime.shutdown_background();
+
     match ended.and(flushed) {
         Ok(()) => 0,
-        // Whoever read the output has seen enough.
-        Err(Failure::Io { kind: io::ErrorKind::BrokenPipe, .. }) => 0,
+        Err(failure) if failure.is_broken_pipe() && on_closed_output == OnClosedOutput::Stop => 0,
         Err(Failure::Reported(code)) => code,
         Err(failure) => report(name, &failure),
     }

@@ -37,7 +37,7 @@ pub fn run(arguments: &[OsString]) -> Option<i32> {
     let name = name.to_string_lossy();
     let ended = if name == "entrypoint" { entrypoint(arguments) } else { dispatch(&name, arguments) };
     Some(match ended {
-        Ok(()) | Err(Failure::Io { kind: io::ErrorKind::BrokenPipe, .. }) => 0,
+        Ok(()) => 0,
         Err(Failure::Reported(code)) => code,
         Err(failure) => {
             // A closed standard error has no reader.
@@ -62,7 +62,7 @@ fn dispatch(name: &str, arguments: &[OsString]) -> Result<(), Failure> {
         "ub" => commands::ub::run(&words),
         "wait-for-port" => commands::ub::wait_for_port(&words),
         "nc" => commands::nc::run(&words),
-        "curl" => commands::curl::run(&words),
+        "curl" => commands::until_output_closes(commands::curl::run(&words)),
         "timeout" => commands::timeout::run(&words),
         _ => Err(Failure::Failed(format!("the image has no command {name}"))),
     }

@@ -8,6 +8,7 @@ use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 
 use super::options::{ConnectAny, join};
 use super::{Output, Tool};
+use klamm_base::process::streams;
 use klamm_client::admin::access::{self, ANY, AclPreset};
 use klamm_client::admin::users::Users;
 use klamm_client::cluster::Cluster;
@@ -242,7 +243,10 @@ impl Options {
             }
 
             if operations.is_empty() {
-                writeln!(io::stderr(), "Warning: --producer and --consumer have no entries for {resource}")?;
+                writeln!(
+                    streams::stderr(),
+                    "Warning: --producer and --consumer have no entries for {resource}"
+                )?;
                 continue;
             }
             acls.insert(resource, self.entries(&operations)?);

@@ -9,11 +9,13 @@ use tokio_util::sync::CancellationToken;
 use super::console_consumer::format::{DEFAULT_FORMATTER, Formatter, FormatterOptions};
 use super::console_consumer::{ConsumeLimits, named_group, warn_of_deprecated};
 use super::{Output, Tool};
+use klamm_base::process::streams;
 use klamm_client::client_config::{ClientConfig, merged};
 use klamm_client::cluster::{Bootstrap, Cluster};
 use klamm_client::consumer::ConsumedRecord;
 use klamm_client::consumer::share::{Acknowledge, ShareConfig, ShareConsumer};
 use klamm_client::failure::Failure;
+use klamm_command::OnClosedOutput;
 use klamm_command::signals::supervise;
 
 /// Default of the group and of the client id.
@@ -61,6 +63,10 @@ pub(crate) struct Options {
 }
 
 impl Tool for Options {
+    fn on_closed_output(&self) -> OnClosedOutput {
+        OnClosedOutput::Stop
+    }
+
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         let deprecated = [
             (!self.consumer_property.is_empty(), "--consumer-property", "--command-property"),
@@ -147,7 +153,7 @@ impl Options {
     ) -> Result<Acknowledge, Failure> {
         match formatter.write(consumed, output).await {
             Err(Failure::Failed(text)) if self.reject_message_on_error || formatter.skips_errors() => {
-                writeln!(io::stderr(), "Error processing message, rejecting this message: {text}")?;
+                writeln!(streams::stderr(), "Error processing message, rejecting this message: {text}")?;
                 Ok(Acknowledge::Reject)
             }
             Err(failure) => Err(failure),

@@ -1,13 +1,14 @@
 //! `kafka-features.sh`: shows and changes the feature levels of a cluster.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write as _};
+use std::io::Write as _;
 
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{ApiVersionsResponse, UpdateFeaturesRequest};
 
 use super::options::ConnectAny;
 use super::{Output, Tool};
+use klamm_base::process::streams;
 use klamm_base::types::NodeId;
 use klamm_client::failure::{Failure, check};
 use klamm_client::text;
@@ -300,7 +301,7 @@ async fn update(
         return Ok(());
     }
     output.flush()?;
-    writeln!(io::stderr(), "{failures} out of {} operation(s) failed.", levels.len())?;
+    writeln!(streams::stderr(), "{failures} out of {} operation(s) failed.", levels.len())?;
     Err(Failure::Reported(1))
 }
 

@@ -1,9 +1,10 @@
 //! `kafka-get-offsets.sh`: prints the offsets of partitions at a time.
 
-use std::io::{self, Write as _};
+use std::io::Write as _;
 
 use super::options::{Connect, TopicPattern, is_listed};
 use super::{Output, Tool};
+use klamm_base::process::streams;
 use klamm_base::types::TopicPartition;
 use klamm_client::failure::Failure;
 use klamm_client::offsets::list_offsets;
@@ -147,7 +148,7 @@ impl Options {
                 }
                 Ok(_) => {}
                 Err(error) => writeln!(
-                    io::stderr(),
+                    streams::stderr(),
                     "Skip getting offsets for topic-partition {partition} due to error: {error}"
                 )?,
             }

@@ -1,12 +1,13 @@
 //! `kafka-leader-election.sh`: elects leaders of partitions.
 
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use std::path::PathBuf;
 
 use super::options::{Connect, join, read_json};
 use super::partition_list::partitions_in;
 use super::{Output, Tool};
 use klamm_base::error::{ErrorCode, name};
+use klamm_base::process::streams;
 use klamm_base::types::TopicPartition;
 use klamm_client::admin::reassignments::{Election, elect};
 use klamm_client::failure::{Failure, check};
@@ -94,7 +95,7 @@ impl Tool for Options {
                 "Error completing leader election ({kind}) for partition: {partition}: {error}"
             )?;
         }
-        writeln!(io::stderr(), "{} replica(s) could not be elected", failed.len())?;
+        writeln!(streams::stderr(), "{} replica(s) could not be elected", failed.len())?;
         Err(Failure::Reported(1))
     }
 }

@@ -1,9 +1,10 @@
 //! Older ways to call the tools: by their Java class, with ZooKeeper, with retired options, and with positional arguments.
 
 use std::ffi::OsString;
-use std::io::{self, Write as _};
+use std::io::Write as _;
 
 use klamm_base::process::shell;
+use klamm_base::process::streams;
 use klamm_client::failure::Failure;
 
 /// The tool of each main class, without its package, which differs between Kafka's releases.
@@ -166,7 +167,7 @@ pub(crate) fn without_retired(tool: &str, arguments: &[OsString]) -> Result<Vec<
                 return Err(Failure::Usage(format!("--{name} needs a value")));
             }
             Retired::Flag | Retired::Valued => {
-                writeln!(io::stderr(), "Warning: --{name} has no effect: {reason}")?
+                writeln!(streams::stderr(), "Warning: --{name} has no effect: {reason}")?
             }
         }
     }

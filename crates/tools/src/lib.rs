@@ -58,7 +58,8 @@ use doctor::Doctor;
 use dump::Dump;
 use klamm_client::failure::Failure;
 use klamm_command::{
-    FAILED, Output, Subcommand, execute_with, parse_with_default_cluster, report, with_default_cluster,
+    FAILED, OnClosedOutput, Output, Subcommand, execute_with, parse_with_default_cluster, report,
+    with_default_cluster,
 };
 
 use schema_tools::{AVRO, JSON, PROTOBUF, SchemaConsumer, SchemaProducer};
@@ -75,6 +76,10 @@ trait Tool: clap::Args {
     const POSITIONAL: &'static [&'static str] = &[];
     /// Actions with their options that do no harm beside another action, and get a warning there.
     const MODIFIERS: &'static [(&'static str, &'static [&'static str])] = &[];
+
+    fn on_closed_output(&self) -> OnClosedOutput {
+        OnClosedOutput::Continue
+    }
 
     async fn run(self, output: Output<'_>) -> Result<(), Failure>;
 }
@@ -361,7 +366,7 @@ fn parse_and_run<T: Tool>(entry: &ToolEntry, called: Called, arguments: &[OsStri
     });
 
     match parsed {
-        Ok(tool) => execute_with(&program, async |output| tool.run(output).await),
+        Ok(tool) => execute_with(&program, tool.on_closed_output(), async |output| tool.run(output).await),
         // Kafka's tools with subcommands print their help to standard output; for the others it is an error.
         Err(error) if (has_subcommands || !is_script) && !error.use_stderr() => {
             let _ = error.print();

@@ -1,6 +1,6 @@
 //! `kafka-producer-perf-test.sh`: measures how fast records are written.
 
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::options::read_text;
 use super::{Output, Tool};
+use klamm_base::process::streams;
 use klamm_client::client_config::{ClientConfig, Properties, merged, value};
 use klamm_client::cluster::{Bootstrap, Cluster};
 use klamm_client::failure::Failure;
@@ -124,7 +125,7 @@ impl Options {
         }
         if value(&properties, "acks") == Some("0") {
             writeln!(
-                io::stderr(),
+                streams::stderr(),
                 "Warning: acks=0 is measured as acks=1: klamm's producer waits for responses"
             )?;
         }

@@ -1,13 +1,14 @@
 //! New offsets of groups (`--reset-offsets` of several tools).
 
 use std::collections::BTreeMap;
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use super::Output;
 use super::options::{join, read_text};
 use super::time::{parse_date_time, parse_duration};
 use klamm_base::clock::Clock;
+use klamm_base::process::streams;
 use klamm_base::types::{Offset, TimestampMs, TopicPartition};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
@@ -102,7 +103,10 @@ impl ResetOptions {
 
     pub(crate) fn warn_of_dry_run(&self) -> Result<(), Failure> {
         if !self.execute && !self.dry_run {
-            writeln!(io::stderr(), "WARN: No action will be performed as the --execute option is missing.")?;
+            writeln!(
+                streams::stderr(),
+                "WARN: No action will be performed as the --execute option is missing."
+            )?;
         }
         Ok(())
     }
@@ -122,7 +126,7 @@ impl ResetOptions {
             let others: Vec<_> = plans.keys().filter(|planned| !groups.contains(planned)).collect();
             if !others.is_empty() && groups.first().is_some_and(|first| first == group) {
                 writeln!(
-                    io::stderr(),
+                    streams::stderr(),
                     "Skipping the lines of groups that were not named: {}",
                     join(others, ", ")
                 )?;
@@ -134,7 +138,7 @@ impl ResetOptions {
             };
             if !topics.is_empty() {
                 writeln!(
-                    io::stderr(),
+                    streams::stderr(),
                     "Warning: --topic has no effect with --from-file, which names the partitions"
                 )?;
             }
@@ -183,7 +187,7 @@ impl ResetOptions {
         }
 
         // The note about an empty partition would make the CSV invalid.
-        let notes: Output<'_> = if self.export { &mut io::stderr() } else { output };
+        let notes: Output<'_> = if self.export { &mut streams::stderr() } else { output };
         offsets_at(cluster, &partitions, self.target.time()?, notes).await
     }
 }
@@ -277,7 +281,7 @@ async fn within_log(
         let new = offset.clamp(start, end);
         if new != offset {
             writeln!(
-                io::stderr(),
+                streams::stderr(),
                 "New offset ({offset}) is {relation} than {name} offset for topic partition {partition}. Value will be set to {bound}"
             )?;
         }

@@ -4,6 +4,7 @@
 use crate::serde_properties::class_prefix;
 use crate::{Output, Tool, console_consumer, console_producer};
 use klamm_client::failure::Failure;
+use klamm_command::OnClosedOutput;
 use klamm_registry_client::SchemaFormat;
 
 /// Positions in [`SchemaFormat::ALL`].
@@ -30,6 +31,10 @@ pub(crate) struct SchemaConsumer<const FORMAT: usize> {
 }
 
 impl<const FORMAT: usize> Tool for SchemaConsumer<FORMAT> {
+    fn on_closed_output(&self) -> OnClosedOutput {
+        OnClosedOutput::Stop
+    }
+
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         self.options
             .consume(&format!("{}MessageFormatter", class_prefix(SchemaFormat::ALL[FORMAT])), output)

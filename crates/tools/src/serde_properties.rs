@@ -3,6 +3,7 @@
 
 use std::io::{self, Write as _};
 
+use klamm_base::process::streams;
 use klamm_client::client_config::{Properties, lenient_flag};
 use klamm_client::failure::Failure;
 use klamm_registry::{RecordPart, Strategy};
@@ -130,7 +131,7 @@ pub(crate) fn take_others(properties: &mut Properties) -> Result<(), Failure> {
 /// Removes properties that Confluent's tools ignore in this case, with a warning that says when they apply.
 pub(crate) fn take_idle(properties: &mut Properties, names: &[&str], case: &str) -> io::Result<()> {
     for name in names.iter().filter(|name| properties.remove(**name).is_some()) {
-        writeln!(io::stderr(), "Warning: {name} has no effect {case}")?;
+        writeln!(streams::stderr(), "Warning: {name} has no effect {case}")?;
     }
     Ok(())
 }

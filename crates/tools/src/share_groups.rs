@@ -9,6 +9,7 @@ use super::options::{Connect, join};
 use super::reset_offsets::{ResetOptions, csv, print_plans, warn_of_missing_group};
 use super::{Output, Tool};
 use klamm_base::error::ErrorCode;
+use klamm_base::process::streams;
 use klamm_client::cluster::{Cluster, Coordinator};
 use klamm_client::failure::{Failure, check};
 use klamm_client::groups::share::{alter_offsets, describe, offsets};
@@ -176,7 +177,7 @@ impl Options {
     async fn reset(&self, cluster: &Cluster, group: &str, output: Output<'_>) -> Result<(), Failure> {
         match describe(cluster, group).await {
             Ok(described) if !matches!(described.group_state.as_str(), "Empty" | "Dead") => {
-                writeln!(io::stderr(), "Share group '{group}' is not empty.")?;
+                writeln!(streams::stderr(), "Share group '{group}' is not empty.")?;
                 return Err(Failure::Reported(1));
             }
             Err(failure) if failure.code() != Some(ErrorCode::GroupIdNotFound) => return Err(failure),
@@ -221,7 +222,7 @@ fn state(name: &str) -> Result<String, Failure> {
 fn warn_of_empty_group(group: &DescribedGroup) -> io::Result<()> {
     if group.group_state.as_str() == "Empty" {
         let id = group.group_id.as_str();
-        writeln!(io::stderr(), "\nShare group '{id}' has no active members.")?;
+        writeln!(streams::stderr(), "\nShare group '{id}' has no active members.")?;
     }
     Ok(())
 }

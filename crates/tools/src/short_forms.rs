@@ -2,7 +2,7 @@
 
 use crate::{Tool as _, console_consumer, console_producer};
 use klamm_client::failure::Failure;
-use klamm_command::{Output, RunCommand};
+use klamm_command::{OnClosedOutput, Output, RunCommand};
 use klamm_registry_client::{RegistryOptions, Scalar};
 
 /// Write each line of standard input as a record
@@ -62,6 +62,10 @@ impl RunCommand for Produce {
 }
 
 impl RunCommand for Consume {
+    fn on_closed_output(&self) -> OnClosedOutput {
+        OnClosedOutput::Stop
+    }
+
     async fn run(mut self, output: Output<'_>) -> Result<(), Failure> {
         self.options.defaults_to_earliest = !self.from_end;
         self.options.is_short_form = true;

@@ -1,7 +1,7 @@
 //! `kafka-topics.sh`: creates, deletes, describes and changes topics.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Write as _};
+use std::io::Write as _;
 
 use kafka_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use kafka_protocol::messages::describe_topic_partitions_response::DescribeTopicPartitionsResponsePartition;
@@ -11,6 +11,7 @@ use uuid::Uuid;
 use super::options::{Connect, TopicPattern, is_listed, join, unintended_matches};
 use super::{Output, Tool};
 use klamm_base::error::ErrorCode;
+use klamm_base::process::streams;
 use klamm_base::types::{NodeId, kafka_id, parse_kafka_id};
 use klamm_client::admin::configs::{ConfigResourceKind, describe_many};
 use klamm_client::admin::reassignments::{OngoingReassignment, ongoing};
@@ -119,7 +120,7 @@ impl Options {
     async fn act(&self, output: Output<'_>) -> Result<(), Failure> {
         if self.delete_config.is_some() {
             writeln!(
-                io::stderr(),
+                streams::stderr(),
                 "Warning: --delete-config has no effect: use kafka-configs.sh --alter --delete-config"
             )?;
         }

@@ -15,6 +15,7 @@ use klamm_client::client_config::{ClientConfig, Properties, merged};
 use klamm_client::cluster::{Bootstrap, Cluster};
 use klamm_client::failure::Failure;
 use klamm_client::producer::{Delivery, Producer, ProducerConfig, ProducerRecord};
+use klamm_command::OnClosedOutput;
 use klamm_command::signals::{exit_by, supervise};
 use klamm_record_io::java::double;
 use klamm_record_io::load::throttle;
@@ -54,6 +55,11 @@ pub(crate) struct Options {
 }
 
 impl Tool for Options {
+    fn on_closed_output(&self) -> OnClosedOutput {
+        // An endless run has no work to finish.
+        if self.max_messages < 0 { OnClosedOutput::Stop } else { OnClosedOutput::Continue }
+    }
+
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         if self.throughput == 0 {
             return Err(Failure::Usage(

@@ -6,7 +6,7 @@ use integration::cluster::{Cluster, Kind, Layout, Voters};
 use integration::{Klamm, binary};
 
 /// Runs a line with the broker in the variable and in `$B`. Returns success, standard output and standard error.
-fn run(broker: &Klamm, line: &str) -> (bool, String, String) {
+pub fn run(broker: &Klamm, line: &str) -> (bool, String, String) {
     let script = format!("klamm() {{ \"$0\" \"$@\"; }}; {line}");
     let variables = ["B", "KLAMM_BOOTSTRAP_SERVER"].map(|name| (name, broker.bootstrap()));
     let output =
@@ -203,20 +203,6 @@ fn produce_drops_the_partial_line_of_a_source_that_the_same_signal_ended() {
         let (_, _, error) = run(&broker, &format!("set {round}; {line}"));
         assert!(error.contains("was not sent (4 bytes)"), "round {round}: {error}");
     }
-}
-
-#[test]
-fn produce_does_not_succeed_because_standard_error_is_closed() {
-    let broker = Klamm::spawn(&["--topic", "t:1"]);
-    // Descriptor 4 is a pipe without a reader.
-    let setup = "pipe=$(mktemp -u); mkfifo $pipe $pipe.in; : < $pipe & exec 4> $pipe; wait; rm $pipe";
-
-    let interrupted = r#""$0" produce t --batch-size 0 < $pipe.in 2>&4 & exec 3> $pipe.in; rm $pipe.in
-                         echo a >&3; klamm consume t --max-messages 1 > /dev/null; kill $!; wait $!; echo $?"#;
-    assert_eq!(run(&broker, &format!("{setup}; {interrupted}")).1, "143\n");
-
-    let warned = "rm $pipe.in; klamm produce t --command-property typo=1 2>&4 <<< b; echo $?";
-    assert_eq!(run(&broker, &format!("{setup}; {warned}")).1, "1\n");
 }
 
 #[test]

@@ -4,6 +4,7 @@ mod backup;
 mod balance;
 mod client_handover;
 mod clients;
+mod closed_pipes;
 mod cluster;
 mod cluster_corruption;
 mod cluster_days;

@@ -1,6 +1,7 @@
 //! State and resources of the process, which all brokers in it share.
 //!
 //! - [`output`] writes lines to standard output and standard error without blocking on their readers.
+//! - [`streams`] has the same two outputs for commands, which wait for a reader but outlive it.
 //! - [`signals`] handles requests to stop.
 //! - [`descriptors`] divides the limit of open files.
 //! - [`temporary`] makes directories that are removed with the process, however it ends.
@@ -18,4 +19,5 @@ pub mod output;
 pub mod private;
 pub mod shell;
 pub mod signals;
+pub mod streams;
 pub mod temporary;

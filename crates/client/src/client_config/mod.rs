@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use super::failure::Failure;
 use crate::security::PeerSecurity;
+use klamm_base::process::streams;
 use klamm_config::java_options::JavaOptions;
 use klamm_config::key::ConfigError;
 use klamm_config::{file, java_security, providers};
@@ -38,12 +39,12 @@ impl ClientConfig {
         let completed = java_security::complete_client(properties, JavaOptions::of_process())?;
         let (security, warnings) = PeerSecurity::of_client(&completed)?;
         for warning in warnings {
-            writeln!(io::stderr(), "{warning}")?;
+            writeln!(streams::stderr(), "{warning}")?;
         }
 
         if value(properties, keys::DNS_LOOKUP).is_some_and(|lookup| lookup != "use_all_dns_ips") {
             writeln!(
-                io::stderr(),
+                streams::stderr(),
                 "Warning: {} has no effect: klamm does not canonicalize host names, so use the canonical ones",
                 keys::DNS_LOOKUP
             )?;
@@ -96,8 +97,9 @@ pub(crate) fn flag(properties: &Properties, name: &str, default: bool) -> Result
 
 /// A boolean property of a reader or formatter. As in Kafka, any value but `true` is false.
 pub fn lenient_flag(properties: &Properties, name: &str, default: bool) -> io::Result<bool> {
-    flag(properties, name, default)
-        .or_else(|failure| writeln!(io::stderr(), "Warning: {failure}; treating it as false").map(|()| false))
+    flag(properties, name, default).or_else(|failure| {
+        writeln!(streams::stderr(), "Warning: {failure}; treating it as false").map(|()| false)
+    })
 }
 
 /// The value of a property in milliseconds.
@@ -117,7 +119,7 @@ pub fn merged(file: Option<&PathBuf>, pairs: &[&[String]]) -> Result<Properties,
     let environment = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     for warning in resolve(&mut properties, &environment.collect())? {
-        writeln!(io::stderr(), "Warning: {warning}")?;
+        writeln!(streams::stderr(), "Warning: {warning}")?;
     }
     Ok(properties)
 }
@@ -149,7 +151,7 @@ pub fn warn_of_unknown(owner: &str, names: &[&str]) -> io::Result<()> {
     if names.is_empty() {
         return Ok(());
     }
-    writeln!(io::stderr(), "Warning: unknown {owner} properties have no effect: {}", names.join(", "))
+    writeln!(streams::stderr(), "Warning: unknown {owner} properties have no effect: {}", names.join(", "))
 }
 
 #[cfg(any(test, feature = "test-util"))]

@@ -8,6 +8,7 @@ use reqwest::redirect::Policy;
 use reqwest::{Method, RequestBuilder, Response, Url};
 
 use super::{USAGE, block_on, fail, http, parse, seconds};
+use klamm_base::process::streams;
 use klamm_client::failure::Failure;
 
 const BAD_URL: i32 = 3;
@@ -104,7 +105,7 @@ pub(crate) fn run(words: &[String]) -> Result<(), Failure> {
             Err(error) => (0, Err(describe(&error))),
         };
 
-        let mut output = io::stdout();
+        let mut output = streams::stdout();
         write!(output, "{}", options.written_out(status))?;
         output.flush()?;
         match outcome {
@@ -231,7 +232,7 @@ impl Options {
             head.push(format!("{name}: {}", String::from_utf8_lossy(value.as_bytes())));
         }
         if self.verbose {
-            writeln!(io::stderr(), "< {}", head.join("\n< "))?;
+            writeln!(streams::stderr(), "< {}", head.join("\n< "))?;
         }
 
         let is_error = status.as_u16() >= 400;

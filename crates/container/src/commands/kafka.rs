@@ -8,6 +8,7 @@ use crate::launch;
 use crate::plan::{self, ContainerHost as _, StartCommand, scram};
 use crate::system::{self, System};
 use klamm_base::platform;
+use klamm_base::process::streams;
 use klamm_client::failure::Failure;
 
 /// Runs a built-in tool in this process.
@@ -21,7 +22,10 @@ pub(crate) fn tool(name: &str, words: &[String]) -> Result<(), Failure> {
     let broker = |zookeeper: &str| plan::broker_behind(zookeeper, system::variables(), &System);
     let Some(replaced) = without_zookeeper(words, broker) else { return builtin(name, words) };
     if name == "configs" && defer_users(words)? {
-        return Ok(writeln!(io::stdout(), "The user is added when the broker starts for the first time.")?);
+        return Ok(writeln!(
+            streams::stdout(),
+            "The user is added when the broker starts for the first time."
+        )?);
     }
     builtin(name, &replaced)
 }
@@ -50,7 +54,7 @@ pub(crate) fn storage(words: Vec<String>) -> Result<(), Failure> {
     match (words.first().map(String::as_str), id) {
         (Some("format"), _) => launch::start(StartCommand::Format, words),
         // Testcontainers for Go formats with a new id, and starts with this one.
-        (Some("random-uuid"), Some(id)) => Ok(writeln!(io::stdout(), "{id}")?),
+        (Some("random-uuid"), Some(id)) => Ok(writeln!(streams::stdout(), "{id}")?),
         _ => builtin("storage", &words),
     }
 }

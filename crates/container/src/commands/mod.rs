@@ -36,6 +36,14 @@ fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Fail
     ended
 }
 
+/// Lets a command whose output is its only job succeed when its reader has seen enough.
+pub(crate) fn until_output_closes(ended: Result<(), Failure>) -> Result<(), Failure> {
+    match ended {
+        Err(failure) if failure.is_broken_pipe() => Ok(()),
+        ended => ended,
+    }
+}
+
 /// Prints an error, and returns the failure that exits with a code.
 fn fail(code: i32, text: &str) -> Failure {
     // A closed standard error has no reader.

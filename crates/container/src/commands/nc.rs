@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::net::{TcpStream, lookup_host};
 
 use super::{block_on, fail, parse, replace_with, seconds};
+use klamm_base::process::streams;
 use klamm_client::failure::Failure;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -65,9 +66,9 @@ pub(crate) fn run(words: &[String]) -> Result<(), Failure> {
             let outcome = connect_to(&host, port, timeout.unwrap_or(TIMEOUT), is_allowed).await;
             match &outcome {
                 _ if verbosity == 0 => {}
-                Ok(()) => writeln!(io::stderr(), "Connection to {host} {port} port [tcp/*] succeeded!")?,
+                Ok(()) => writeln!(streams::stderr(), "Connection to {host} {port} port [tcp/*] succeeded!")?,
                 Err(error) => {
-                    writeln!(io::stderr(), "nc: connect to {host} port {port} (tcp) failed: {error}")?
+                    writeln!(streams::stderr(), "nc: connect to {host} port {port} (tcp) failed: {error}")?
                 }
             }
             is_any_open |= outcome.is_ok();

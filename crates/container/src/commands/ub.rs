@@ -1,6 +1,6 @@
 //! Utilities of start scripts: Confluent's `ub`, with its predecessors `cub` and `dub`, and Bitnami's `wait-for-port`.
 
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use super::{block_on, http, nc, parse, seconds};
 use crate::plan;
 use crate::system::{self, System};
 use klamm_base::platform;
+use klamm_base::process::streams;
 use klamm_client::client_config::{ClientConfig, merged};
 use klamm_client::cluster::{Bootstrap, Cluster};
 use klamm_client::failure::Failure;
@@ -122,11 +123,11 @@ pub(crate) fn run(words: &[String]) -> Result<(), Failure> {
             require(is_set, format!("{} is required", variables.join(" or ")))
         }
         UbCommand::Listeners { advertised } => {
-            Ok(writeln!(io::stdout(), "{}", plan::bound_listeners(&advertised)?)?)
+            Ok(writeln!(streams::stdout(), "{}", plan::bound_listeners(&advertised)?)?)
         }
         UbCommand::Template { template, output } => {
             let text = plan::render(&template, &system::variables(), &System)?;
-            let Some(path) = output else { return Ok(write!(io::stdout(), "{text}")?) };
+            let Some(path) = output else { return Ok(write!(streams::stdout(), "{text}")?) };
             std::fs::write(&path, text)
                 .map_err(|error| Failure::Failed(format!("cannot write {}: {error}", path.display())))
         }
@@ -200,7 +201,7 @@ impl KafkaReady {
                 found if found < expected => {
                     Err(Failure::Failed(format!("expected {expected} brokers, found {found}")))
                 }
-                found => Ok(writeln!(io::stderr(), "Kafka is ready; brokers: {found}")?),
+                found => Ok(writeln!(streams::stderr(), "Kafka is ready; brokers: {found}")?),
             }
         })
         .await

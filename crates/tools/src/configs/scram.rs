@@ -1,6 +1,6 @@
 //! SCRAM credentials of users.
 
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use std::num::NonZeroU32;
 
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialDeletion;
@@ -10,6 +10,7 @@ use super::usage;
 use crate::Output;
 use crate::options::join;
 use klamm_base::error::ErrorCode;
+use klamm_base::process::streams;
 use klamm_client::admin::access::{alter_credentials, credentials, upsertion};
 use klamm_client::admin::users::Users;
 use klamm_client::cluster::Cluster;
@@ -55,7 +56,7 @@ pub(super) async fn alter(cluster: &Cluster, user: &str, changes: &Changes) -> R
         };
         if password.contains(",iterations=") {
             writeln!(
-                io::stderr(),
+                streams::stderr(),
                 "Warning: as in Kafka, all text after password= is the password. To set iterations, put them first."
             )?;
         }

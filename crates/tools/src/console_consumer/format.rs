@@ -1,9 +1,10 @@
 //! Formats of the console consumers (`DefaultMessageFormatter` and others).
 
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use klamm_base::process::streams;
 use klamm_registry_client::RegistryClient;
 
 use super::schemas::ConsumerSchemas;
@@ -83,7 +84,7 @@ impl FormatterOptions {
             && matches!(&formatter, Formatter::Default(default) if !default.columns.key)
         {
             writeln!(
-                io::stderr(),
+                streams::stderr(),
                 "Warning: --key-deserializer has no effect without --formatter-property print.key=true"
             )?;
         }

@@ -13,12 +13,14 @@ use tokio_util::sync::CancellationToken;
 use super::{Output, Tool};
 use format::{DEFAULT_FORMATTER, Formatter, FormatterOptions};
 use klamm_base::error::ErrorCode;
+use klamm_base::process::streams;
 use klamm_base::types::TopicPartition;
 use klamm_client::client_config::{ClientConfig, Properties, merged};
 use klamm_client::cluster::{Bootstrap, Cluster};
 use klamm_client::consumer::{Consumer, ConsumerConfig, StartAt, Subscription};
 use klamm_client::failure::Failure;
 use klamm_client::offsets::{EARLIEST, LATEST};
+use klamm_command::OnClosedOutput;
 use klamm_command::signals::supervise;
 
 #[derive(Debug, clap::Args)]
@@ -153,7 +155,7 @@ impl Options {
         let group = match named_group(self.group.as_ref(), &properties)? {
             Some(group) if self.partition.is_some() => {
                 writeln!(
-                    io::stderr(),
+                    streams::stderr(),
                     "Warning: group.id={group} has no effect: --partition reads without a group"
                 )?;
                 group
@@ -198,7 +200,7 @@ impl Options {
             let metadata = cluster.topics(Some(vec![topic.clone()])).await?;
             if metadata.iter().any(|topic| topic.error_code == ErrorCode::UnknownTopicOrPartition.code()) {
                 writeln!(
-                    io::stderr(),
+                    streams::stderr(),
                     "Topic {topic} does not exist yet. klamm topics --list shows those that do."
                 )?;
                 // All of its records are new.
@@ -226,6 +228,10 @@ impl Options {
 }
 
 impl Tool for Options {
+    fn on_closed_output(&self) -> OnClosedOutput {
+        OnClosedOutput::Stop
+    }
+
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         let deprecated = [
             (!self.consumer_property.is_empty(), "--consumer-property", "--command-property"),
@@ -300,7 +306,7 @@ impl Options {
             *progress = ConsumeProgress { count: progress.count + 1, is_pending: formatter.has_schemas() };
             match formatter.write(&consumed, output).await {
                 Err(Failure::Failed(text)) if self.skip_message_on_error || formatter.skips_errors() => {
-                    writeln!(io::stderr(), "Error processing message, skipping this message: {text}")?;
+                    writeln!(streams::stderr(), "Error processing message, skipping this message: {text}")?;
                 }
                 Err(Failure::Failed(text)) if progress.is_pending => {
                     return Err(Failure::Failed(format!(

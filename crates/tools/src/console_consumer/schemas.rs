@@ -1,10 +1,11 @@
 //! Keys and values that are decoded by their schemas (Confluent's `SchemaMessageFormatter`).
 
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use std::sync::Arc;
 
 use crate::seed::warn;
 use crate::serde_properties::{take_class, take_flag, take_idle, take_others, take_strategy};
+use klamm_base::process::streams;
 use klamm_client::client_config::{Properties, value};
 use klamm_client::failure::Failure;
 use klamm_protocol::batch::RecordView;
@@ -87,7 +88,7 @@ impl ConsumerSchemas {
             && value(properties, "print.headers").is_some_and(|flag| flag.eq_ignore_ascii_case("true"))
         {
             writeln!(
-                io::stderr(),
+                streams::stderr(),
                 "Warning: the values of headers are printed as null without \
                  headers.deserializer=org.apache.kafka.common.serialization.StringDeserializer"
             )?;

@@ -180,10 +180,6 @@ impl Options {
 
     /// Runs the tool, with this reader unless `--line-reader` names another.
     pub(crate) async fn produce(self, reader: &str) -> Result<(), Failure> {
-        self.write_input(reader).await.map_err(as_incomplete)
-    }
-
-    async fn write_input(self, reader: &str) -> Result<(), Failure> {
         let mut reader_properties =
             merged(self.reader_config.as_ref(), &[&self.reader_property, &self.property])?;
         let requested_schemas = if self.registry.is_some() {
@@ -286,16 +282,12 @@ fn refused_line(number: u64, cause: &str) -> Failure {
     Failure::Failed(format!("Could not write line {number}: {cause}\nNeither it nor a later line was sent."))
 }
 
-/// A closed pipe ends other tools with exit code 0, as their job is their output. Here, lines remain unwritten.
-fn as_incomplete(failure: Failure) -> Failure {
-    if let Failure::Io { text, .. } = failure { Failure::Failed(text) } else { failure }
-}
-
 impl Tool for Options {
     /// Like Kafka's script it reports records that are lost, and ends with exit code 0 all the same; with `--sync` it ends
     /// at the first one.
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
-        self.warn(output).and_then(|()| Ok(output.flush()?)).map_err(as_incomplete)?;
+        self.warn(output)?;
+        output.flush()?;
         self.produce(READER).await
     }
 }

@@ -1,6 +1,6 @@
 //! Keys and values that are encoded by their schemas (Confluent's `SchemaMessageReader`).
 
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use super::Options;
 use crate::options::read_text;
 use crate::serde_properties::{take_class, take_flag, take_idle, take_others, take_strategy};
+use klamm_base::process::streams;
 use klamm_client::client_config::{Properties, value};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
@@ -89,7 +90,7 @@ pub(super) async fn warn_of_unused_schemas(
         if let Some(subject) = subject_of(&registry, &options.topic, part).await {
             let name = part_name(part);
             writeln!(
-                io::stderr(),
+                streams::stderr(),
                 "Warning: {name}s are not encoded with the schema {}, so consumers that use the registry cannot read \
                  them: add --schema-registry URL, or --{name}-serializer text to keep them as text",
                 subject.escape_debug()
@@ -120,7 +121,7 @@ impl ProducerSchemas {
             let Some(client) = registry.as_ref().filter(|_| has_schema) else {
                 if requested.name.is_some() || requested.strategy.is_some() {
                     writeln!(
-                        io::stderr(),
+                        streams::stderr(),
                         "Warning: no {name}s are written with a schema, so their type and strategy have no effect"
                     )?;
                 }
@@ -140,7 +141,7 @@ impl ProducerSchemas {
                     Some(_) => format!(": {choice}"),
                     None => format!(", so keys are written as text: {choice}, or add --key-serializer text"),
                 };
-                writeln!(io::stderr(), "Warning: {warning}{advice}")?;
+                writeln!(streams::stderr(), "Warning: {warning}{advice}")?;
             }
 
             if let Some((target, _)) = found {

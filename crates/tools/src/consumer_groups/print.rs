@@ -1,13 +1,14 @@
 //! Tables of `kafka-consumer-groups.sh`.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write as _};
+use std::io::Write as _;
 
 use kafka_protocol::messages::list_groups_response::ListedGroup;
 
 use super::{ConsumerGroupInfo, GroupOffsetRow};
 use crate::Output;
 use crate::options::join;
+use klamm_base::process::streams;
 use klamm_base::types::TopicPartition;
 use klamm_client::failure::Failure;
 use klamm_command::table::print_padded;
@@ -51,10 +52,10 @@ pub(crate) fn capitalised(text: &str) -> String {
 fn is_printed(group: &ConsumerGroupInfo, rows: usize) -> Result<bool, Failure> {
     let id = &group.id;
     match group.state.as_str() {
-        "Dead" => writeln!(io::stderr(), "\nError: Consumer group '{id}' does not exist.")?,
-        "Empty" => writeln!(io::stderr(), "\nConsumer group '{id}' has no active members.")?,
+        "Dead" => writeln!(streams::stderr(), "\nError: Consumer group '{id}' does not exist.")?,
+        "Empty" => writeln!(streams::stderr(), "\nConsumer group '{id}' has no active members.")?,
         "PreparingRebalance" | "CompletingRebalance" | "Assigning" | "Reconciling" => {
-            writeln!(io::stderr(), "\nWarning: Consumer group '{id}' is rebalancing.")?;
+            writeln!(streams::stderr(), "\nWarning: Consumer group '{id}' is rebalancing.")?;
         }
         _ => {}
     }

@@ -1,7 +1,7 @@
 //! The files beside a segment: indexes of offsets, times and aborted transactions, and snapshots of producers.
 
 use std::fs;
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use std::path::Path;
 
 use bytes::Buf as _;
@@ -10,6 +10,7 @@ use super::segment::SegmentFile;
 use super::{base_offset, optional};
 use crate::Output;
 use crate::options::unreadable;
+use klamm_base::process::streams;
 use klamm_base::types::{Offset, TimestampMs};
 use klamm_client::failure::Failure;
 use klamm_protocol::producer_snapshot::{self, ProducerEntry};
@@ -86,7 +87,7 @@ pub(super) fn offsets(file: &Path, mode: IndexDumpMode, output: Output<'_>) -> R
         let in_log = found.map_or(-1, |index| batches[index].1);
         if in_log != offset {
             writeln!(
-                io::stderr(),
+                streams::stderr(),
                 "Mismatch in {}: Index offset: {offset}, log offset: {in_log}",
                 file.display()
             )?;
@@ -131,7 +132,7 @@ pub(super) fn times(file: &Path, mode: IndexDumpMode, output: Output<'_>) -> Res
             };
 
         if let Some(mismatch) = mismatch {
-            writeln!(io::stderr(), "Mismatch in {}: {mismatch}", file.display())?;
+            writeln!(streams::stderr(), "Mismatch in {}: {mismatch}", file.display())?;
         }
         if !mode.is_silent {
             writeln!(output, "timestamp: {time_ms} offset: {offset}")?;

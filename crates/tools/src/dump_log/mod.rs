@@ -10,8 +10,10 @@ use bytes::Bytes;
 
 use super::internal_records::{Decoded, InternalRecords};
 use super::{Output, Tool};
+use klamm_base::process::streams;
 use klamm_base::types::Offset;
 use klamm_client::failure::Failure;
+use klamm_command::OnClosedOutput;
 use klamm_protocol::batch::{BatchView, CONTROL_ABORT, CONTROL_COMMIT, RecordView, add_sequence};
 use klamm_protocol::compression::Compression;
 use klamm_records::control;
@@ -101,6 +103,10 @@ impl ScalarDecoder {
 }
 
 impl Tool for Options {
+    fn on_closed_output(&self) -> OnClosedOutput {
+        OnClosedOutput::Stop
+    }
+
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {
         if self.remote_log_metadata_decoder {
             let text = "--remote-log-metadata-decoder is not supported: use Apache Kafka's tool";
@@ -132,7 +138,7 @@ impl Tool for Options {
                 Some("timeindex") => indexes::times(file, mode, output)?,
                 Some("txnindex") => indexes::transactions(file, output)?,
                 Some("snapshot") => indexes::producers(file, output)?,
-                _ => writeln!(io::stderr(), "Ignoring unknown file {name}")?,
+                _ => writeln!(streams::stderr(), "Ignoring unknown file {name}")?,
             }
         }
         Ok(())
@@ -201,9 +207,9 @@ impl Options {
                 {
                     if !has_gaps {
                         has_gaps = true;
-                        writeln!(io::stderr(), "Non-consecutive offsets in {}", file.display())?;
+                        writeln!(streams::stderr(), "Non-consecutive offsets in {}", file.display())?;
                     }
-                    writeln!(io::stderr(), "  {before} is followed by {}", record.offset)?;
+                    writeln!(streams::stderr(), "  {before} is followed by {}", record.offset)?;
                 }
 
                 previous = Some(record.offset);

@@ -1,6 +1,6 @@
 //! `rpk cluster`.
 
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -10,6 +10,7 @@ use super::{block_on, pair, print_table, topic};
 use crate::commands::http;
 use crate::plan::{PropertyTranslation, translate_property};
 use crate::status;
+use klamm_base::process::streams;
 use klamm_client::admin::configs::{self, ConfigResourceKind};
 use klamm_client::failure::Failure;
 use klamm_config::listener::host_port;
@@ -64,7 +65,7 @@ impl RpkClusterCommand {
                     return Err(Failure::Failed(format!("klamm has no property {name}")));
                 };
                 let (value, _) = block_on(current(&connection.or_bootstrap_user(), key))?;
-                Ok(writeln!(io::stdout(), "{value}")?)
+                Ok(writeln!(streams::stdout(), "{value}")?)
             }
             Self::Config(RpkConfigCommand::Set { name, value, .. }) => {
                 let (name, value) = value
@@ -117,7 +118,7 @@ async fn health(connection: &RpkConnection, watches: bool, exits_when_healthy: b
         let is_healthy = reasons.is_empty();
         if last.as_ref() != Some(&reasons) {
             writeln!(
-                io::stdout(),
+                streams::stdout(),
                 "CLUSTER HEALTH OVERVIEW\n=======================\nHealthy:                          {is_healthy}\n\
                  Unhealthy reasons:                [{}]",
                 reasons.join(", ")
@@ -135,7 +136,7 @@ async fn health(connection: &RpkConnection, watches: bool, exits_when_healthy: b
 async fn info(connection: &RpkConnection) -> Result<(), Failure> {
     let mut metadata = connection.open().await?.metadata(None, false).await?;
     let id = metadata.cluster_id.as_deref().unwrap_or_default();
-    writeln!(io::stdout(), "CLUSTER\n=======\n{id}\n\nBROKERS\n=======")?;
+    writeln!(streams::stdout(), "CLUSTER\n=======\n{id}\n\nBROKERS\n=======")?;
     metadata.brokers.sort_by_key(|broker| broker.node_id.0);
     let rows = metadata.brokers.iter().map(|broker| {
         let mark = if broker.node_id == metadata.controller_id { "*" } else { "" };
@@ -143,7 +144,7 @@ async fn info(connection: &RpkConnection) -> Result<(), Failure> {
     });
     print_table(&["ID", "HOST", "PORT"], &rows.collect::<Vec<_>>())?;
     if metadata.topics.iter().any(|topic| !topic.is_internal) {
-        writeln!(io::stdout(), "\nTOPICS\n======")?;
+        writeln!(streams::stdout(), "\nTOPICS\n======")?;
         topic::print_list(metadata.topics, false)?;
     }
     Ok(())
@@ -166,11 +167,11 @@ fn set(connection: &RpkConnection, name: &str, value: &str) -> Result<(), Failur
     };
     match translate_property(name, value) {
         PropertyTranslation::Idle => {
-            Ok(writeln!(io::stderr(), "Warning: {name} has no effect: klamm has no such setting")?)
+            Ok(writeln!(streams::stderr(), "Warning: {name} has no effect: klamm has no such setting")?)
         }
         PropertyTranslation::Security => Err(at_startup()),
         PropertyTranslation::Key(key) => match block_on(current(connection, key))? {
-            (current, _) if current == value => Ok(writeln!(io::stdout(), "{name} is already {value}")?),
+            (current, _) if current == value => Ok(writeln!(streams::stdout(), "{name} is already {value}")?),
             (_, true) => Err(at_startup()),
             (_, false) => {
                 let config = format!("{key}=[{value}]");

@@ -8,6 +8,7 @@ use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use super::connection::RpkConnection;
 use super::print_table;
 use super::topic::name_of;
+use klamm_base::process::streams;
 use klamm_base::types::TopicPartition;
 use klamm_client::admin::configs::{self, ConfigResourceKind};
 use klamm_client::cluster::Cluster;
@@ -44,7 +45,7 @@ impl Describe {
             let titles = ["SUMMARY", "CONFIGS", "PARTITIONS"].into_iter().zip(chosen);
             for (title, _) in titles.filter(|(_, is_chosen)| *is_chosen) {
                 if has_titles {
-                    writeln!(io::stdout(), "{title}\n{}", "=".repeat(title.len()))?;
+                    writeln!(streams::stdout(), "{title}\n{}", "=".repeat(title.len()))?;
                 }
                 match title {
                     "SUMMARY" => print_summary(&topic)?,
@@ -52,7 +53,7 @@ impl Describe {
                     _ => print_partitions(&cluster, &topic).await?,
                 }
                 if has_titles {
-                    writeln!(io::stdout())?;
+                    writeln!(streams::stdout())?;
                 }
             }
         }

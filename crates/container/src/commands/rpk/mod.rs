@@ -18,6 +18,7 @@ use super::{USAGE, block_on, fail, parse};
 use crate::launch;
 use crate::plan::{SETTINGS_FILE, StartCommand};
 use connection::RpkConnection;
+use klamm_base::process::streams;
 use klamm_client::failure::Failure;
 
 /// Words with which the command of a Redpanda container begins.
@@ -139,7 +140,7 @@ pub(crate) fn run(words: Vec<String>) -> Result<(), Failure> {
             let written = file.and_then(|mut file| writeln!(file, "{line}"));
             written.map_err(|error| Failure::Failed(format!("cannot write {SETTINGS_FILE}: {error}")))
         }
-        RpkCommand::Version => Ok(writeln!(io::stdout(), "rpk of klamm {}", env!("CARGO_PKG_VERSION"))?),
+        RpkCommand::Version => Ok(writeln!(streams::stdout(), "rpk of klamm {}", env!("CARGO_PKG_VERSION"))?),
     }
 }
 
@@ -152,7 +153,7 @@ fn print_table(headers: &[&str], rows: &[Vec<String>]) -> io::Result<()> {
     for row in all() {
         let cells: Vec<String> =
             row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}")).collect();
-        writeln!(io::stdout(), "{}", cells.join("  ").trim_end())?;
+        writeln!(streams::stdout(), "{}", cells.join("  ").trim_end())?;
     }
     Ok(())
 }

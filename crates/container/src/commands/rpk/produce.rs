@@ -7,6 +7,7 @@ use super::connection::RpkConnection;
 use super::format::{Grammar, OutputLayout, PrintedFields};
 use super::pair;
 use klamm_base::clock::Clock;
+use klamm_base::process::streams;
 use klamm_base::types::datetime::parse_duration_ms;
 use klamm_client::client_config::Properties;
 use klamm_client::failure::Failure;
@@ -122,8 +123,8 @@ impl Produce {
                         .collect(),
                 };
                 count += 1;
-                self.output_format.write(&fields, count, &mut io::stdout())?;
-                io::stdout().flush()?;
+                self.output_format.write(&fields, count, &mut streams::stdout())?;
+                streams::stdout().flush()?;
             }
             producers.insert(topic, (producer, deliveries));
         }

@@ -9,7 +9,9 @@ use super::consume::Consume;
 use super::describe::Describe;
 use super::produce::Produce;
 use super::{block_on, pair, print_table};
+use crate::commands::until_output_closes;
 use klamm_base::error::ErrorCode;
+use klamm_base::process::streams;
 use klamm_client::admin::topics::{self, NewTopic};
 use klamm_client::consumer::Subscription;
 use klamm_client::failure::Failure;
@@ -107,7 +109,7 @@ impl RpkTopicCommand {
         match self {
             Self::Create(options) => block_on(options.run(connection)),
             Self::Produce(options) => block_on(options.run(connection)),
-            Self::Consume(options) => block_on(options.run(connection)),
+            Self::Consume(options) => until_output_closes(block_on(options.run(connection))),
             Self::Describe(options) => block_on(options.run(connection)),
             Self::List { internal, selection } => {
                 Ok(print_list(block_on(selection.find(connection))?, internal)?)
@@ -193,7 +195,7 @@ fn is_idle(key: &str) -> bool {
 impl Create {
     async fn run(mut self, connection: &RpkConnection) -> Result<(), Failure> {
         for (key, _) in self.topic_config.extract_if(.., |(key, _)| is_idle(key)) {
-            writeln!(io::stderr(), "Warning: {key} has no effect: klamm has no such setting")?;
+            writeln!(streams::stderr(), "Warning: {key} has no effect: klamm has no such setting")?;
         }
 
         let new_topic = |name: &String| {
