@@ -28,6 +28,11 @@ impl Backlog {
         self.done_until_ms.unwrap_or(MonotonicMs::MIN)
     }
 
+    /// The group's next record was written before this time. `None` if there is none.
+    pub(super) fn next_written_before_ms(&self) -> Option<MonotonicMs> {
+        self.horizon.map(|horizon| horizon.at_ms)
+    }
+
     /// `next` is the offset before which the group has nothing to read.
     pub(super) fn observe(&mut self, next: Offset, end: Offset, now_ms: MonotonicMs) {
         if next >= end {

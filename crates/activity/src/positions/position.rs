@@ -377,6 +377,12 @@ impl TrackedPosition {
         if self.is_log_current && self.offset().is_some() {
             self.backlog.observe(self.next, log.end, now.monotonic_ms);
         }
+
+        // The successor of a deleted or skipped record may be newer than the wait.
+        if let Some(written_before_ms) = self.backlog.next_written_before_ms() {
+            self.readable_since_ms = self.readable_since_ms.map(|since_ms| since_ms.max(written_before_ms));
+            self.waiting_since_ms = self.waiting_since_ms.map(|since_ms| since_ms.max(written_before_ms));
+        }
     }
 
     fn is_behind(&self) -> bool {

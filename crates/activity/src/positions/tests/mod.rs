@@ -522,6 +522,23 @@ fn deleting_the_waiting_record_changes_nothing_about_what_excuses_the_wait() {
 }
 
 #[test]
+fn a_record_that_replaces_a_deleted_one_may_wait_for_a_backlog_of_its_own_age() {
+    let mut world = World::with_records(1);
+    world.commit(0);
+    for end in [0, 0, 1_000] {
+        world.set_other(member("a"), 0, end);
+        world.after(55);
+    }
+
+    world.slots.push(Slot::Record);
+    world.log_start = 1;
+    for step in 1..20 {
+        world.set_other(member("a"), step, 1_000);
+        assert_eq!(world.after(55).waited_ms, Some(0), "{step}");
+    }
+}
+
+#[test]
 fn a_lasting_backlog_excuses_a_wait_only_until_the_member_reads_much_newer_records() {
     let mut world = World::with_records(10);
     world.commit(0);
