@@ -112,6 +112,7 @@ impl Life {
         let mut alerts = Vec::from_iter(
             faults.iter().filter_map(|(fault, id)| alert_of(*fault, *id, brokers.contains(id))),
         );
+        let mut without_users = None;
         if let Some(id) = witness.filter(|_| is_majority(controllers.iter().copied().filter(works).count())) {
             note("CheckQuorum", format!("through node {id}"));
             within(cluster, "a metadata change while a majority of the voters works", |cluster| {
@@ -144,6 +145,7 @@ impl Life {
                     && has(id, |fault| matches!(fault, Fault::Unread(_)));
                 let names = if may_refuse_scrapes { "KafkaNoQuorum|KlammDown" } else { "KafkaNoQuorum" };
                 alerts.push(alert_on(names, id));
+                without_users = may_refuse_scrapes.then_some(id);
             }
         } else if let Some(id) = witness.filter(|_| faults.iter().any(|(fault, _)| *fault == Fault::Hung)) {
             // A hung disk causes no outage until a request needs it, and its broker may have no replicas.
@@ -158,6 +160,6 @@ impl Life {
                 })
             });
         }
-        self.await_alerts(cluster, alerts);
+        self.await_alerts(cluster, alerts, without_users);
     }
 }

@@ -206,13 +206,17 @@ impl Life {
         Ok(())
     }
 
-    /// Waits until each of these selectors has an alert.
-    pub fn await_alerts(&mut self, cluster: &mut Cluster, alerts: Vec<String>) {
+    /// Waits until each of these selectors has an alert. A scrape of the node `without_users` may fail only with status 503.
+    pub fn await_alerts(&mut self, cluster: &mut Cluster, alerts: Vec<String>, without_users: Option<i32>) {
         if self.is_monitored(cluster) && !alerts.is_empty() {
             note("CheckAlerts", alerts.len());
             let missing = Vec::from_iter(alerts.into_iter().map(|alert| format!("absent({alert})")));
             self.scraped = within(cluster, "the alerts of an outage", |cluster| {
-                Scrape::of(cluster, self.members.clone()).expect_none(&self.scraped, &missing)
+                let scrape = Scrape::of(cluster, self.members.clone());
+                if let Some(error) = without_users.and_then(|id| scrape.errors.get(&id)) {
+                    ensure(error.contains("error: 503"), || format!("a scrape fails: {error}"))?;
+                }
+                scrape.expect_none(&self.scraped, &missing)
             });
         }
     }
