@@ -62,7 +62,7 @@ fn dispatch(name: &str, arguments: &[OsString]) -> Result<(), Failure> {
         "ub" => commands::ub::run(&words),
         "wait-for-port" => commands::ub::wait_for_port(&words),
         "nc" => commands::nc::run(&words),
-        "curl" => commands::until_output_closes(commands::curl::run(&words)),
+        "curl" => commands::curl::run(&words),
         "timeout" => commands::timeout::run(&words),
         _ => Err(Failure::Failed(format!("the image has no command {name}"))),
     }

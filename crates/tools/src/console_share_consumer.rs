@@ -153,7 +153,8 @@ impl Options {
     ) -> Result<Acknowledge, Failure> {
         match formatter.write(consumed, output).await {
             Err(Failure::Failed(text)) if self.reject_message_on_error || formatter.skips_errors() => {
-                writeln!(streams::stderr(), "Error processing message, rejecting this message: {text}")?;
+                let line = format!("Error processing message, rejecting this message: {text}");
+                streams::print_instead_of_output(&line)?;
                 Ok(Acknowledge::Reject)
             }
             Err(failure) => Err(failure),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use reqwest::redirect::Policy;
 use reqwest::{Method, RequestBuilder, Response, Url};
 
-use super::{USAGE, block_on, fail, http, parse, seconds};
+use super::{USAGE, block_on, fail, http, parse, seconds, until_output_closes};
 use klamm_base::process::streams;
 use klamm_client::failure::Failure;
 
@@ -245,15 +245,24 @@ impl Options {
             None | Some("-") => Box::new(io::stdout()),
             Some(path) => Box::new(fs::File::create(path)?),
         };
-        if self.include || self.head {
-            write!(output, "{}\r\n\r\n", head.join("\r\n"))?;
-        }
-        loop {
-            match response.chunk().await {
-                Ok(Some(chunk)) => output.write_all(&chunk)?,
-                Ok(None) => return Ok(if is_error && self.fail_with_body { Err(error) } else { Ok(()) }),
-                Err(error) => return Ok(Err(describe(&error))),
+        let mut outcome = if is_error && self.fail_with_body { Err(error) } else { Ok(()) };
+        let copy = async {
+            if self.include || self.head {
+                write!(output, "{}\r\n\r\n", head.join("\r\n"))?;
             }
-        }
+            while let Some(chunk) = response.chunk().await.transpose() {
+                match chunk {
+                    Ok(chunk) => output.write_all(&chunk)?,
+                    Err(error) => {
+                        outcome = Err(describe(&error));
+                        break;
+                    }
+                }
+            }
+            Ok(())
+        };
+
+        until_output_closes(copy.await)?;
+        Ok(outcome)
     }
 }

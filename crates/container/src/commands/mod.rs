@@ -36,8 +36,8 @@ fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Fail
     ended
 }
 
-/// Lets a command whose output is its only job succeed when its reader has seen enough.
-pub(crate) fn until_output_closes(ended: Result<(), Failure>) -> Result<(), Failure> {
+/// Takes a closed pipe for the regular end of work that only prints.
+fn until_output_closes(ended: Result<(), Failure>) -> Result<(), Failure> {
     match ended {
         Err(failure) if failure.is_broken_pipe() => Ok(()),
         ended => ended,

@@ -50,7 +50,11 @@ impl Load {
         output: Output<'a>,
     ) -> BoxFuture<'a, Result<(), Failure>> {
         Box::pin(async move {
-            let mut report = LoadReport { all: Stats::new(self.reporting_interval, false), steady: None };
+            let mut report = LoadReport {
+                all: Stats::new(self.reporting_interval, false),
+                steady: None,
+                unreported_loss: None,
+            };
             let mut random = SmallRng::seed_from_u64(self.seed);
             let mut burst = VecDeque::new();
             let start = Instant::now();
@@ -77,7 +81,7 @@ impl Load {
             if let Some(steady) = report.steady {
                 steady.print_total(output)?;
             }
-            sent
+            sent.and(report.unreported_loss.map_or(Ok(()), Err))
         })
     }
 
@@ -115,6 +119,8 @@ impl Load {
 struct LoadReport {
     all: Stats,
     steady: Option<Stats>,
+    /// Cause of a loss that could not be printed, and so must show in the exit code.
+    unreported_loss: Option<Failure>,
 }
 
 impl LoadReport {
@@ -142,7 +148,10 @@ impl LoadReport {
 
     fn count(&mut self, Delivery { records, result, .. }: Delivery, output: Output<'_>) -> io::Result<()> {
         if let Err(failure) = result {
-            return writeln!(io::stderr(), "{} records were lost: {failure}", records.len());
+            if writeln!(io::stderr(), "{} records were lost: {failure}", records.len()).is_err() {
+                self.unreported_loss = Some(failure);
+            }
+            return Ok(());
         }
 
         let now = Instant::now();
@@ -231,7 +240,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_delivery_is_counted_during_the_pause_before_the_next_record() {
-        let mut report = LoadReport { all: Stats::new(Duration::ZERO, false), steady: None };
+        let mut report =
+            LoadReport { all: Stats::new(Duration::ZERO, false), steady: None, unreported_loss: None };
         let printed = CancellationToken::new();
         let mut output = WatchedOutput(printed.clone());
         let (sender, mut deliveries) = mpsc::unbounded_channel();

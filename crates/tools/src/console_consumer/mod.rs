@@ -306,7 +306,8 @@ impl Options {
             *progress = ConsumeProgress { count: progress.count + 1, is_pending: formatter.has_schemas() };
             match formatter.write(&consumed, output).await {
                 Err(Failure::Failed(text)) if self.skip_message_on_error || formatter.skips_errors() => {
-                    writeln!(streams::stderr(), "Error processing message, skipping this message: {text}")?;
+                    let line = format!("Error processing message, skipping this message: {text}");
+                    streams::print_instead_of_output(&line)?;
                 }
                 Err(Failure::Failed(text)) if progress.is_pending => {
                     return Err(Failure::Failed(format!(

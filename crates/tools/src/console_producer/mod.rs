@@ -301,7 +301,7 @@ struct LineProducer<'a> {
     lines: LineSplitter,
     /// Opened by the first record, so that an empty input creates no topic.
     open: Option<(Producer, mpsc::UnboundedReceiver<Delivery>)>,
-    /// Recorded only if a loss ends the tool.
+    /// Has the lines only if a loss ends the tool.
     outcomes: LineOutcomes,
     has_warned_of_encoding: bool,
     has_warned_of_return: bool,
@@ -316,9 +316,9 @@ impl LineProducer<'_> {
         let write = async {
             let copied = self.copy(&stopping).await;
             // Lines that were read before an error are written too.
-            let flushed = self.flush().await;
+            self.flush().await;
             is_flushed = true;
-            flushed.and(copied)
+            copied
         };
         let write = async {
             tokio::select! {
@@ -342,7 +342,10 @@ impl LineProducer<'_> {
                 let later = if is_flushed { "" } else { " Later ones may have been written too." };
                 Err(Failure::Failed(format!("{error}\n{progress}{later}")))
             }
-            (ended, _) => exit_by(ended?),
+            (ended, _) => {
+                exit_by(ended?)?;
+                self.outcomes.unreported_loss.map_or(Ok(()), Err)
+            }
         }
     }
 
@@ -354,7 +357,7 @@ impl LineProducer<'_> {
             tokio::select! {
                 biased;
                 () = stopping.cancelled() => break,
-                Some(delivery) = delivered => self.options.settle(delivery, &mut self.outcomes)?,
+                Some(delivery) = delivered => self.options.settle(delivery, &mut self.outcomes),
                 chunk = chunks.recv() => {
                     let Some(chunk) = chunk else {
                         let is_cut_off = self.lines.partial_bytes() > 0
@@ -378,7 +381,7 @@ impl LineProducer<'_> {
 
         chunks.close();
         // A read that is under way may still return during the flush.
-        self.flush().await?;
+        self.flush().await;
         if let Ok(chunk) = chunks.try_recv() {
             self.lines.push(&chunk?);
             self.send_lines().await?;
@@ -437,7 +440,7 @@ impl LineProducer<'_> {
             records.push_back(self.reader.read(line).await?);
             self.send(&mut records).await?;
             if self.options.sync {
-                self.flush().await?;
+                self.flush().await;
             }
         }
         Ok(())
@@ -459,7 +462,7 @@ impl LineProducer<'_> {
             let sent = loop {
                 tokio::select! {
                     biased;
-                    Some(delivery) = deliveries.recv() => self.options.settle(delivery, &mut self.outcomes)?,
+                    Some(delivery) = deliveries.recv() => self.options.settle(delivery, &mut self.outcomes),
                     sent = &mut sending => break sent,
                 }
                 if self.outcomes.has_loss() {
@@ -474,7 +477,7 @@ impl LineProducer<'_> {
                     if self.options.ends_at_loss() {
                         return Err(refused_line(tag, &failure.to_string()));
                     }
-                    self.options.print_loss(key.as_ref(), value.as_ref(), &failure)?;
+                    self.options.print_loss(key.as_ref(), value.as_ref(), &failure, &mut self.outcomes);
                 }
                 sent => sent?,
             }
@@ -483,21 +486,20 @@ impl LineProducer<'_> {
     }
 
     /// Waits for the outcome of all records that were sent.
-    async fn flush(&mut self) -> Result<(), Failure> {
-        let Some((producer, deliveries)) = &mut self.open else { return Ok(()) };
+    async fn flush(&mut self) {
+        let Some((producer, deliveries)) = &mut self.open else { return };
 
         let mut flushing = pin!(producer.flush());
         loop {
             tokio::select! {
-                Some(delivery) = deliveries.recv() => self.options.settle(delivery, &mut self.outcomes)?,
+                Some(delivery) = deliveries.recv() => self.options.settle(delivery, &mut self.outcomes),
                 () = &mut flushing => break,
             }
         }
 
         while let Ok(delivery) = deliveries.try_recv() {
-            self.options.settle(delivery, &mut self.outcomes)?;
+            self.options.settle(delivery, &mut self.outcomes);
         }
-        Ok(())
     }
 }
 
@@ -517,20 +519,17 @@ async fn announce_slow_stop(stopping: &CancellationToken) -> Infallible {
 
 impl Options {
     /// Records the outcome if a loss ends the tool, and otherwise prints the lost records.
-    fn settle(&self, delivery: Delivery, outcomes: &mut LineOutcomes) -> Result<(), Failure> {
+    fn settle(&self, delivery: Delivery, outcomes: &mut LineOutcomes) {
         if self.ends_at_loss() {
             // At once, as the outcome of the other lines may take a delivery timeout.
             if let Some(LossCause { place, failure }) = outcomes.record(delivery) {
                 notify(&format!("{place}: {}", self.explain(failure)));
             }
-            return Ok(());
+        } else if let Err(failure) = delivery.result {
+            for sent in &delivery.records {
+                self.print_loss(sent.key.as_ref(), sent.value.as_ref(), &failure, outcomes);
+            }
         }
-
-        let Err(failure) = delivery.result else { return Ok(()) };
-        delivery
-            .records
-            .iter()
-            .try_for_each(|sent| self.print_loss(sent.key.as_ref(), sent.value.as_ref(), &failure))
     }
 
     /// A user who may write to no topic is refused a producer id, with an error that names the cluster.
@@ -554,7 +553,8 @@ impl Options {
         key: Option<&Bytes>,
         value: Option<&Bytes>,
         failure: &Failure,
-    ) -> Result<(), Failure> {
+        outcomes: &mut LineOutcomes,
+    ) {
         let size = |bytes: Option<&Bytes>| match bytes {
             Some(bytes) => format!("{} bytes", bytes.len()),
             None => "null".to_owned(),
@@ -566,7 +566,8 @@ impl Options {
             io::stderr(),
             "Error when sending message to topic {topic} with key: {key}, value: {value} with error: {failure}"
         );
-        // A loss that cannot be reported must show in the exit code.
-        written.map_err(|_| failure.clone())
+        if written.is_err() {
+            outcomes.unreported_loss = Some(failure.clone());
+        }
     }
 }

@@ -21,6 +21,8 @@ pub(super) struct LineOutcomes {
     is_uncertain: bool,
     /// Codes of the causes so far; `None` stands for all errors without one.
     cause_codes: Vec<Option<ErrorCode>>,
+    /// Cause of a loss that could not be printed, and so must show in the exit code.
+    pub(super) unreported_loss: Option<Failure>,
 }
 
 /// Cause of a loss.

@@ -104,7 +104,9 @@ impl ScalarDecoder {
 
 impl Tool for Options {
     fn on_closed_output(&self) -> OnClosedOutput {
-        OnClosedOutput::Stop
+        // The result of a check is in the exit code.
+        let is_check = self.index_sanity_check || self.verify_index_only;
+        if is_check { OnClosedOutput::Continue } else { OnClosedOutput::Stop }
     }
 
     async fn run(self, output: Output<'_>) -> Result<(), Failure> {

@@ -1,13 +1,13 @@
 //! `rpk cluster`.
 
-use std::io::Write as _;
+use std::io::{self, Write};
 use std::time::Duration;
 
 use serde_json::Value;
 
 use super::connection::{RpkConnection, TIMEOUT};
 use super::{block_on, pair, print_table, topic};
-use crate::commands::http;
+use crate::commands::{http, until_output_closes};
 use crate::plan::{PropertyTranslation, translate_property};
 use crate::status;
 use klamm_base::process::streams;
@@ -57,7 +57,7 @@ impl RpkClusterCommand {
     pub fn run(self, connection: RpkConnection) -> Result<(), Failure> {
         match self {
             Self::Health { watch, exit_when_healthy } => {
-                block_on(health(&connection, watch, exit_when_healthy))
+                until_output_closes(block_on(health(&connection, watch, exit_when_healthy)))
             }
             Self::Info => block_on(info(&connection)),
             Self::Config(RpkConfigCommand::Get { name }) => {
@@ -108,6 +108,10 @@ async fn reasons(connection: &RpkConnection, client: &reqwest::Client) -> Result
 async fn health(connection: &RpkConnection, watches: bool, exits_when_healthy: bool) -> Result<(), Failure> {
     let client = http::direct(TIMEOUT)?;
     let waits = watches || exits_when_healthy;
+    // An endless watch has no result but its output.
+    let is_endless = watches && !exits_when_healthy;
+    let output: &mut dyn Write = if is_endless { &mut io::stdout() } else { &mut streams::stdout() };
+
     let mut last = None;
     loop {
         let reasons = match reasons(connection, &client).await {
@@ -118,7 +122,7 @@ async fn health(connection: &RpkConnection, watches: bool, exits_when_healthy: b
         let is_healthy = reasons.is_empty();
         if last.as_ref() != Some(&reasons) {
             writeln!(
-                streams::stdout(),
+                output,
                 "CLUSTER HEALTH OVERVIEW\n=======================\nHealthy:                          {is_healthy}\n\
                  Unhealthy reasons:                [{}]",
                 reasons.join(", ")
