@@ -539,6 +539,24 @@ fn a_record_that_replaces_a_deleted_one_may_wait_for_a_backlog_of_its_own_age() 
 }
 
 #[test]
+fn under_retention_only_a_backlog_as_old_as_the_log_excuses_a_wait() {
+    for retention in 4..40 {
+        for (lag, is_excused) in [(0, false), (retention, true)] {
+            let mut world = World::with_records(0);
+            world.commit(0);
+            for step in 0..150 {
+                world.slots.push(Slot::Record);
+                world.log_start = (world.end() - retention).max(0);
+                // The member commits in every step, as the other partition has begun with its lag.
+                world.set_other(member("a"), step, step + lag);
+                world.after(55);
+                assert_eq!(world.is_problem(), !is_excused && step >= 12, "{retention} {lag} {step}");
+            }
+        }
+    }
+}
+
+#[test]
 fn a_lasting_backlog_excuses_a_wait_only_until_the_member_reads_much_newer_records() {
     let mut world = World::with_records(10);
     world.commit(0);
