@@ -20,8 +20,6 @@ pub(super) struct Backlog {
     horizon: Option<LogEndSample>,
     /// The group has read all that was written before this time.
     done_until_ms: Option<MonotonicMs>,
-    /// Samples beyond the group's next record, oldest first. Unlike the horizon, they still date it after a deletion.
-    samples_ahead: Vec<LogEndSample>,
 }
 
 impl Backlog {
@@ -30,14 +28,8 @@ impl Backlog {
         self.done_until_ms.unwrap_or(MonotonicMs::MIN)
     }
 
-    /// The group's next record was written before this time. `None` if there is none.
-    pub(super) fn next_written_before_ms(&self) -> Option<MonotonicMs> {
-        self.samples_ahead.first().map(|sample| sample.at_ms)
-    }
-
-    /// `next` is the offset before which the group has nothing to read.
+    /// `next` is the offset before which the group has nothing left to process.
     pub(super) fn observe(&mut self, next: Offset, end: Offset, now_ms: MonotonicMs) {
-        self.samples_ahead.retain(|sample| sample.offset > next);
         if next >= end {
             self.horizon = None;
             self.done_until_ms = Some(now_ms);
@@ -47,19 +39,6 @@ impl Backlog {
         if let Some(passed) = self.horizon.take_if(|horizon| next >= horizon.offset) {
             self.done_until_ms = Some(passed.at_ms);
         }
-
-        let sample = LogEndSample { offset: end, at_ms: now_ms };
-        self.horizon.get_or_insert(sample);
-        if self.is_due(sample) {
-            self.samples_ahead.push(sample);
-        }
-    }
-
-    /// The gaps between the samples grow with the age of the backlog, so that their number is logarithmic in it.
-    fn is_due(&self, sample: LogEndSample) -> bool {
-        let Some((first, last)) = self.samples_ahead.first().zip(self.samples_ahead.last()) else {
-            return true;
-        };
-        sample.offset > last.offset && sample.at_ms - last.at_ms > last.at_ms - first.at_ms
+        self.horizon.get_or_insert(LogEndSample { offset: end, at_ms: now_ms });
     }
 }

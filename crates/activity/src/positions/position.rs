@@ -374,14 +374,13 @@ impl TrackedPosition {
             self.readable_since_ms = None;
             self.waiting_since_ms = None;
         }
-        if self.is_log_current && self.offset().is_some() {
-            self.backlog.observe(self.next, log.end, now.monotonic_ms);
-        }
 
-        // The successor of a deleted or skipped record may be newer than the wait.
-        if let Some(written_before_ms) = self.backlog.next_written_before_ms() {
-            self.readable_since_ms = self.readable_since_ms.map(|since_ms| since_ms.max(written_before_ms));
-            self.waiting_since_ms = self.waiting_since_ms.map(|since_ms| since_ms.max(written_before_ms));
+        if self.is_log_current
+            && let Some(offset) = self.offset()
+        {
+            // A deletion is no progress, and the member may still be processing deleted records that it had fetched.
+            let reached = if offset < log.start { offset } else { self.next };
+            self.backlog.observe(reached, log.end, now.monotonic_ms);
         }
     }
 

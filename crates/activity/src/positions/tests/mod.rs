@@ -522,36 +522,32 @@ fn deleting_the_waiting_record_changes_nothing_about_what_excuses_the_wait() {
 }
 
 #[test]
-fn a_record_that_replaces_a_deleted_one_may_wait_for_a_backlog_of_its_own_age() {
-    let mut world = World::with_records(1);
-    world.commit(0);
-    for end in [0, 0, 1_000] {
-        world.set_other(member("a"), 0, end);
-        world.after(55);
-    }
+fn retention_in_either_partition_leaves_the_wait_as_it_is_without() {
+    // The member never commits in one partition, and is `lag` steps behind in the other.
+    let waits = |lag: Offset, kept: Offset, kept_in_other: Offset| {
+        let mut world = World::with_records(0);
+        world.commit(0);
+        Vec::from_iter((0..100).map(|step| {
+            world.slots.push(Slot::Record);
+            world.log_start = (world.end() - kept).max(0);
 
-    world.slots.push(Slot::Record);
-    world.log_start = 1;
-    for step in 1..20 {
-        world.set_other(member("a"), step, 1_000);
-        assert_eq!(world.after(55).waited_ms, Some(0), "{step}");
-    }
-}
+            let end = step + lag;
+            let log = Some(LogRange { start: (end - kept_in_other).max(0), end });
+            world.set_other(member("a"), step, end);
+            world.other = world.other.take().map(|other| Observation { log, ..other });
+            world.after(55).waited_ms
+        }))
+    };
 
-#[test]
-fn under_retention_only_a_backlog_as_old_as_the_log_excuses_a_wait() {
-    for retention in 4..40 {
-        for (lag, is_excused) in [(0, false), (retention, true)] {
-            let mut world = World::with_records(0);
-            world.commit(0);
-            for step in 0..150 {
-                world.slots.push(Slot::Record);
-                world.log_start = (world.end() - retention).max(0);
-                // The member commits in every step, as the other partition has begun with its lag.
-                world.set_other(member("a"), step, step + lag);
-                world.after(55);
-                assert_eq!(world.is_problem(), !is_excused && step >= 12, "{retention} {lag} {step}");
-            }
+    let all = Offset::MAX;
+    for lag in (0..12).chain([30, 200]) {
+        let without = waits(lag, all, all);
+        assert_eq!(without[99] >= Some(600_000), lag < 200, "{lag}");
+
+        for kept in 1..25 {
+            assert_eq!(waits(lag, kept, all), without, "{lag} {kept}");
+            assert_eq!(waits(lag, all, kept - 1), without, "{lag} {kept}");
+            assert_eq!(waits(lag, kept, kept), without, "{lag} {kept}");
         }
     }
 }
