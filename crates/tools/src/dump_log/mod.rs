@@ -104,7 +104,7 @@ impl ScalarDecoder {
 
 impl Tool for Options {
     fn on_closed_output(&self) -> OnClosedOutput {
-        // The result of a check is in the exit code.
+        // A check must cover all files, and reports its findings on standard error.
         let is_check = self.index_sanity_check || self.verify_index_only;
         if is_check { OnClosedOutput::Continue } else { OnClosedOutput::Stop }
     }
