@@ -28,7 +28,7 @@ impl Backlog {
         self.done_until_ms.unwrap_or(MonotonicMs::MIN)
     }
 
-    /// `next` is the offset before which the group has nothing left to process.
+    /// `next` is the offset before which the group has nothing to read.
     pub(super) fn observe(&mut self, next: Offset, end: Offset, now_ms: MonotonicMs) {
         if next >= end {
             self.horizon = None;

@@ -374,13 +374,8 @@ impl TrackedPosition {
             self.readable_since_ms = None;
             self.waiting_since_ms = None;
         }
-
-        if self.is_log_current
-            && let Some(offset) = self.offset()
-        {
-            // A deletion is no progress, and the member may still be processing deleted records that it had fetched.
-            let reached = if offset < log.start { offset } else { self.next };
-            self.backlog.observe(reached, log.end, now.monotonic_ms);
+        if self.is_log_current && self.offset().is_some() {
+            self.backlog.observe(self.next, log.end, now.monotonic_ms);
         }
     }
 

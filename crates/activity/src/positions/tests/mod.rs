@@ -522,7 +522,7 @@ fn deleting_the_waiting_record_changes_nothing_about_what_excuses_the_wait() {
 }
 
 #[test]
-fn retention_in_either_partition_leaves_the_wait_as_it_is_without() {
+fn retention_in_either_partition_never_shortens_a_wait() {
     // The member never commits in one partition, and is `lag` steps behind in the other.
     let waits = |lag: Offset, kept: Offset, kept_in_other: Offset| {
         let mut world = World::with_records(0);
@@ -546,10 +546,26 @@ fn retention_in_either_partition_leaves_the_wait_as_it_is_without() {
 
         for kept in 1..25 {
             assert_eq!(waits(lag, kept, all), without, "{lag} {kept}");
-            assert_eq!(waits(lag, all, kept - 1), without, "{lag} {kept}");
-            assert_eq!(waits(lag, kept, kept), without, "{lag} {kept}");
+            assert_eq!(waits(lag, kept, kept + lag), without, "{lag} {kept}");
+
+            // Records that are deleted before the member has committed them are no backlog.
+            let with_loss = waits(lag, kept, kept - 1);
+            assert!(with_loss.iter().zip(&without).all(|(with, without)| with >= without), "{lag} {kept}");
         }
     }
+}
+
+#[test]
+fn a_commit_in_a_log_that_was_emptied_excuses_no_older_wait() {
+    let mut world = World::with_records(10);
+    world.commit(0);
+    for (committed, end) in [(3, 5), (3, 5), (3, 5), (3, 5), (6, 6)] {
+        let log = Some(LogRange { start: 5, end });
+        world.set_other(member("a"), committed, end);
+        world.other = world.other.take().map(|other| Observation { log, ..other });
+        world.after(200);
+    }
+    assert!(world.is_problem());
 }
 
 #[test]
