@@ -45,7 +45,7 @@ nearest() {
 
 python_tools() {
   local requirements=packages/python/requirements-dev.txt environment
-  environment="$CACHE/python-$(cksum <"$requirements" | cut -d ' ' -f 1)"
+  environment="$CACHE/python-$(cat "$requirements" .python-version | cksum | cut -d ' ' -f 1)"
   if [ ! -f "$environment/.complete" ]; then
     python3 -c 'import ensurepip' 2>/dev/null || install_packages python3-venv
     python3 -m venv "$environment"

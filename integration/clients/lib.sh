@@ -3,9 +3,13 @@
 set -euo pipefail
 HERE="$(cd "$(dirname "${BASH_SOURCE[1]}")" && pwd)"
 CLIENT="$(basename "$HERE")"
+PYTHON_VERSION_FILE="$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)/.python-version"
 
 # Each version of these files has an installation of its own: another lock file or program uses another folder.
-content_key() { (cd "$HERE" && cat "$@" "$HERE/setup" | cksum | cut -d' ' -f1); }
+content_key() {
+  [ ! -f "$HERE/requirements.txt" ] || set -- "$@" "$PYTHON_VERSION_FILE"
+  (cd "$HERE" && cat "$@" "$HERE/setup" | cksum | cut -d' ' -f1)
+}
 use_cache() { CACHE="${KLAMM_CACHE:-$HOME/.cache/klamm}/clients/$CLIENT-$(content_key "$@")"; }
 
 say() { echo "$CLIENT: $*" >&2; }
@@ -37,34 +41,23 @@ installed() { [ -f "$CACHE/.complete" ] || die "not installed: run integration/c
 ARGS=("$@")
 
 # Installs the pinned requirements.txt of a Python client into a virtual environment in the cache.
+# It uses the version in .python-version, the newest for which all requirements have wheels. pyenv sees that file only inside the clone.
 python_environment() {
-  need python3 "please install Python 3.9 or newer"
-  python3 -m venv "$CACHE/venv" 2>/dev/null || { apt_install python3-venv; python3 -m venv "$CACHE/venv"; }
+  local version; version="$(cat "$PYTHON_VERSION_FILE")"
+  need "python$version" "please install Python $version"
+  (cd "$HERE" && "python$version" -m venv "$CACHE/venv")
   "$CACHE/venv/bin/pip" install -q --disable-pip-version-check --no-deps --only-binary :all: -r "$HERE/requirements.txt"
 }
 
-# The go command: the system's, which fetches a newer one by itself where go.mod asks for it; before Go 1.21 (Debian 12) it does not, and
-# then it is fetched here, as the Go module that it is published as (modules carry no executable bits).
-go_command() {
-  case "$(go env GOVERSION)" in go1.[0-9] | go1.[0-9].* | go1.1[0-9]* | go1.20*) ;; *) echo go; return ;; esac
-  local toolchain
-  toolchain="golang.org/toolchain@v0.0.1-go1.26.8.$(go env GOOS)-$(go env GOARCH)"
-  toolchain="$(cd "$CACHE" && GOFLAGS=-mod=mod go mod download -json "$toolchain" | sed -n 's/^.*"Dir": "\(.*\)".*$/\1/p')"
-  [ -d "$toolchain" ] || die "please install Go 1.26 or newer (https://go.dev/dl)"
-  find "$toolchain/bin" "$toolchain/pkg/tool" -type f -exec chmod +x {} +
-  echo "$toolchain/bin/go"
-}
 # Builds the Go program of a client into the cache.
 go_program() {
-  need go "please install Go 1.26 or newer (https://go.dev/dl)"
-  local go
-  go="$(go_command)"
-  (cd "$HERE" && "$go" build -mod=readonly -o "$CACHE/client" .)
+  need go "please install Go 1.27 or newer (https://go.dev/dl)"
+  (cd "$HERE" && go build -mod=readonly -o "$CACHE/client" .)
 }
 
 # Installs the locked npm packages of a client into the cache, with no install scripts.
 npm_packages() {
-  need npm "please install Node.js 20 or newer with npm"
+  need npm "please install Node.js 26 or newer with npm"
   cp "$HERE/package.json" "$HERE/package-lock.json" "$CACHE/"
   (cd "$CACHE" && npm ci --no-audit --no-fund --ignore-scripts --loglevel=error)
 }

@@ -75,7 +75,7 @@ def driver(language: str, work: Path) -> list[str]:
         build("javac", "-J-XX:TieredStopAtLevel=1", *options, *sources)
         return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", str(output), "dev.klamm.junit.Driver"]
     if language == "go":
-        build((CACHE / "go").read_text().strip(), "build", "-buildvcs=false", "-o", output, ".")
+        build("go", "build", "-buildvcs=false", "-o", output, ".")
         return [str(output)]
     return [os.environ["KLAMM_RUST_DRIVER"], "--exact", os.environ["KLAMM_RUST_TEST"], "--nocapture"]
 

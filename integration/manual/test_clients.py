@@ -134,8 +134,7 @@ def test_go(machine: Machine, examples: list[Example]) -> None:
         shutil.copy(ROOT / "integration/clients/franz-go" / name, machine.home)
     machine.write("main.go", GO_FRAME.replace("$", examples[0].use()))
     # Outside the machine, where Go has its caches.
-    go = (CACHE / "go").read_text().strip()
-    subprocess.run([go, "build", "-buildvcs=false", "-o", "example"], cwd=machine.home, check=True)
+    subprocess.run(["go", "build", "-buildvcs=false", "-o", "example"], cwd=machine.home, check=True)
     machine.run("./example")
     assert Client(machine).consume("t") == ["value"]
 

@@ -201,8 +201,7 @@ def test_an_installation_that_compiles_runs_neither_apt_nor_sudo(machine: Machin
 @runs("packages/go", "packages/go-clone")
 def test_go(machine: Machine, repository: Path, examples: list[Example]) -> None:
     from_server, from_clone = examples
-    go = (CACHE / "go").read_text().strip()
-    root, cache = subprocess.check_output([go, "env", "GOROOT", "GOCACHE"], text=True).splitlines()
+    root, cache = subprocess.check_output(["go", "env", "GOROOT", "GOCACHE"], text=True).splitlines()
     machine.environment |= APPLICATION | {"GOCACHE": cache, "GOFLAGS": "-modcacherw", "GOPRIVATE": "git.example.test"}
     machine.environment["PATH"] = f"{root}/bin:{machine.environment['PATH']}"
     machine.run(f"git config --global url.file://{repository.parent}/.insteadOf https://git.example.test/")
