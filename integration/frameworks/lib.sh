@@ -15,7 +15,7 @@ fi
 [ ! -f "$HERE/requirements.txt" ] || PYTHON="$(cache "python-$(checksum "$HERE/requirements.txt")")"
 
 die() { echo "$FRAMEWORK: $*" >&2; exit 1; }
-need() { command -v "$1" >/dev/null || die "$1 is missing: please install a JDK of version 17 or newer, and Maven"; }
+need() { command -v "$1" >/dev/null || die "$1 is missing: please install a JDK of version 25 and Maven 3.10, or newer ones"; }
 
 # once FOLDER FUNCTION: fills the folder unless an earlier run on this machine has; two at a time wait for each other.
 once() {
@@ -28,7 +28,7 @@ once() {
   )
 }
 fetch_jars() { need mvn; mvn -B -q -f "$HERE/pom.xml" dependency:copy-dependencies -DoutputDirectory="$JARS"; }
-compile() { need javac; javac -encoding UTF-8 --release 17 -Xlint:all,-serial,-processing,-classfile -Werror -proc:none -cp "$JARS/*" -d "$CLASSES" "$HERE"/src/*.java; }
+compile() { need javac; javac --release 25 -Xlint:all,-serial,-processing,-classfile -Werror -proc:none -cp "$JARS/*" -d "$CLASSES" "$HERE"/src/*.java; }
 set_up_java() { once "$JARS" fetch_jars; once "$CLASSES" compile; }
 fetch_packages() {
   python3 -m venv "$PYTHON"
@@ -41,6 +41,7 @@ set_up_python() { once "$PYTHON" fetch_packages; }
 run_java() {
   [ -f "$CLASSES/.complete" ] || die "not installed: run integration/frameworks/$FRAMEWORK/setup"
   exec java ${JAVA_HEAP:--Xmx256M} -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xshare:auto -Djava.io.tmpdir="$PWD" ${JAVA_MORE:-} \
+    --enable-native-access=ALL-UNNAMED --sun-misc-unsafe-memory-access=allow \
     -Dpeer.log="${LOG_LEVEL:-error}" -Dlog4j2.configurationFile="$HERE/../../peer/log4j2.xml" -cp "$CLASSES:$JARS/*" "$@"
 }
 
