@@ -53,10 +53,11 @@ func (b *batch) isControl() bool   { return b.Attributes&controlBit != 0 }
 
 // newBatch returns an uncompressed batch without a producer.
 func newBatch(records ...record) *batch {
-	b := &batch{records: records, RecordBatch: kmsg.RecordBatch{
+	b := &batch{
+		records:              records,
 		PartitionLeaderEpoch: -1, Magic: 2, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
 		NumRecords: int32(len(records)), LastOffsetDelta: int32(len(records) - 1), FirstTimestamp: records[0].timestamp, MaxTimestamp: -1,
-	}}
+	}
 	for _, r := range records {
 		b.MaxTimestamp = max(b.MaxTimestamp, r.timestamp)
 	}

@@ -83,7 +83,7 @@ func (w *world) someJoin(m *classicMember) fields {
 	subscription := encodeAs[kmsg.ConsumerMemberMetadata](w, fields{"Version": m.joinVersion % 4,
 		"Topics": w.names(topic), "OwnedPartitions": mostly(w, 4, nil, m.owned)})
 	protocols := list{}
-	for _, name := range strings.Fields(mostly(w, 6, "range", "range sticky", "sticky", "")) {
+	for name := range strings.FieldsSeq(mostly(w, 6, "range", "range sticky", "sticky", "")) {
 		protocols = append(protocols, fields{"Name": name, "Metadata": subscription})
 	}
 	f := fields{"Protocols": protocols, "ProtocolType": mostly(w, 25, "consumer", "connect", ""),

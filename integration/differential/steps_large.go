@@ -61,7 +61,7 @@ type position struct {
 // newLogReader starts at the end of the partitions. Without a session, Kafka serves all of them only if the limits leave room for any
 // batch, so only a reader with a session may have small ones.
 func (w *world) newLogReader(partitions ...partition) *logReader {
-	r := &logReader{connection: connection{port: w.broker.port}, bytes: 50 * megabyte, partitionBytes: largestBatch + megabyte,
+	r := &logReader{port: w.broker.port, bytes: 50 * megabyte, partitionBytes: largestBatch + megabyte,
 		session: fetchSession{epoch: closingSession, version: w.versionIn(kmsg.Fetch, 10, newest), isolation: w.between(0, 1)}}
 	if w.oneIn(3) {
 		r.session.epoch = 0

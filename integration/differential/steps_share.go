@@ -53,7 +53,7 @@ func (w *world) nextUnsettledRecord(group string, p partition, offset int64) int
 }
 
 func (w *world) newShareMember(group string, index int) shareMember {
-	return shareMember{membership: membership{id: fmt.Sprintf("AAAAAAAAAAAAAAAAAAA%dAA", index)}, connection: connection{port: w.broker.port},
+	return shareMember{id: fmt.Sprintf("AAAAAAAAAAAAAAAAAAA%dAA", index), port: w.broker.port,
 		group: w.name(group), partition: w.sharedPartition(), version: w.version(kmsg.ShareFetch), acquireMode: w.between(0, 1)}
 }
 

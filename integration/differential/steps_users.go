@@ -51,7 +51,7 @@ func (w *world) keepMechanisms() {
 
 func (w *world) setUpUser() {
 	w.change(kmsg.AlterUserSCRAMCredentials, fields{"Upsertions": list{credential(w.name("u"))}})
-	w.user = user{connection: connection{port: w.broker.port + 2}, exists: true, tokens: [][]byte{[]byte("unknown")}}
+	w.user = user{port: w.broker.port + 2, exists: true, tokens: [][]byte{[]byte("unknown")}}
 }
 
 // logIn is the client's side of RFC 5802.

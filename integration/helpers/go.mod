@@ -1,6 +1,6 @@
 module driver
 
-go 1.21
+go 1.27.0
 
 require klamm.dev/klamm v0.0.0
 

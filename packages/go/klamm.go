@@ -216,8 +216,7 @@ func (cluster *Cluster) seed(file string) error {
 	command.Stderr = &stderr
 	err := command.Run()
 	message := strings.TrimSpace(stderr.String())
-	var refusal *exec.ExitError
-	if errors.As(err, &refusal) {
+	if _, ok := errors.AsType[*exec.ExitError](err); ok {
 		return errors.New(message)
 	}
 	if message != "" {

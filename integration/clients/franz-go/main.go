@@ -323,7 +323,7 @@ func consumerProtocol() {
 }
 
 func handover() {
-	for _, group := range strings.Fields(os.Getenv("KLAMM_TEST_GROUPS")) {
+	for group := range strings.FieldsSeq(os.Getenv("KLAMM_TEST_GROUPS")) {
 		consumer := client(kgo.ConsumerGroup(group), kgo.ConsumeTopics("handover"), kgo.DisableAutoCommit())
 		ok(consumer.CommitRecords(ctx, poll(consumer, 1)[0]))
 		consumer.Close()

@@ -312,7 +312,7 @@ func groupOffset() int64 {
 }
 
 func handover() {
-	for _, group := range strings.Fields(os.Getenv("KLAMM_TEST_GROUPS")) {
+	for group := range strings.FieldsSeq(os.Getenv("KLAMM_TEST_GROUPS")) {
 		from := reader(func(c *kafka.ReaderConfig) { c.GroupID, c.Topic = group, "handover" })
 		ok(from.CommitMessages(ctx, fetch(from, 1)...))
 		ok(from.Close())

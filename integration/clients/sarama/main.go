@@ -331,7 +331,7 @@ func (oneRecord) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.
 }
 
 func handover() {
-	for _, group := range strings.Fields(os.Getenv("KLAMM_TEST_GROUPS")) {
+	for group := range strings.FieldsSeq(os.Getenv("KLAMM_TEST_GROUPS")) {
 		consumer := must(sarama.NewConsumerGroup([]string{bootstrap}, group, config()))
 		ok(consumer.Consume(context.Background(), []string{"handover"}, oneRecord{}))
 		ok(consumer.Close())
