@@ -3,8 +3,6 @@
 The site has the layout of the repository, so the same relative links work in both. docs/README.md lists its chapters.
 """
 
-from __future__ import annotations
-
 import html
 import os
 import re

@@ -4,8 +4,6 @@ The jar `klamm` of the GitHub release holds all programs. Here they move to `kla
 each platform, and on which `klamm` depends.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import io

@@ -3,8 +3,6 @@
 The result is an OCI image layout in a tar file. It has Docker's media types, as OCI's define no health check.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

@@ -4,8 +4,6 @@ The crates are those that Cargo.lock lists below `klamm`, without the workspace'
 license files, also those of bundled C libraries, come from Cargo's cache; `cargo fetch` adds missing crates.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -4,8 +4,6 @@ release.sh calls this with the settings and secrets in the environment. These re
 upload first asks what they have, and adds the rest.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Measures the console of the program that KLAMM_BIN names, and prints tables. See `make bench-console`. Linux only."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """Chromium, what it must never report, and the steps of a user."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Fixtures. A test fails if one of its pages reports an error or makes a request to another origin."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """klamm processes, and real clients that keep running beside a test."""
 
-from __future__ import annotations
-
 import base64
 import http.client
 import json
@@ -17,13 +15,12 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from confluent_kafka import Consumer, Producer, ShareConsumer
 
 TIMEOUT = 90
 READY = re.compile(r"klamm ready: kafka=(\S+) admin=http://\S+:(\d+)")
-T = TypeVar("T")
 
 
 def password(user: str) -> str:
@@ -34,7 +31,7 @@ def authorization(user: str) -> str:
     return f"Basic {base64.b64encode(f'{user}:{password(user)}'.encode()).decode()}"
 
 
-def until(probe: Callable[[], T], is_done: Callable[[T], object] = bool) -> T:
+def until[T](probe: Callable[[], T], is_done: Callable[[T], object] = bool) -> T:
     """Polls until the result of `probe` is accepted, and returns it."""
     deadline = time.monotonic() + TIMEOUT
     while not is_done(result := probe()):

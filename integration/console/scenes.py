@@ -1,7 +1,5 @@
 """The brokers whose console is tested, and their pages."""
 
-from __future__ import annotations
-
 import json
 import random
 import struct

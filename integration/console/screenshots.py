@@ -1,7 +1,5 @@
 """Saves every page as SCENE-PAGE-LOOK.png."""
 
-from __future__ import annotations
-
 import argparse
 import time
 from pathlib import Path

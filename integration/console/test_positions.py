@@ -1,7 +1,5 @@
 """Every view tells the same of real consumers, while the lab's clock runs through eleven minutes."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import ExitStack, closing

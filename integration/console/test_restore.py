@@ -1,7 +1,5 @@
 """A restore of a topic with share and streams groups, for which only this suite has clients."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Driver of the Python helpers: see test_helpers.py."""
 
-from __future__ import annotations
-
 import signal
 import sys
 from typing import Any

@@ -4,14 +4,13 @@ A driver gets `broker` or `lab` and the settings as arguments, and passes them t
 `ready BOOTSTRAP`, and then `done` after each command on its standard input.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import socket
 import subprocess
 import sys
 import time
+import tomllib
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from functools import cache
@@ -19,7 +18,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import tomllib
 from confluent_kafka import Consumer, KafkaError, Message
 from confluent_kafka.admin import AdminClient, NewTopic
 

@@ -1,7 +1,5 @@
 """Measures what the lab costs and prints a table. See `make bench-lab`."""
 
-from __future__ import annotations
-
 import json
 import re
 import socket

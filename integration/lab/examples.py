@@ -5,8 +5,6 @@
 writes each example of a language to FILE and runs the command, and then does the same with its twin.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The time of a cluster, which a test stops and moves."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from contextlib import closing

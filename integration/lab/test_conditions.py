@@ -1,7 +1,5 @@
 """Conditions, events and records: each does what it says, or is an error."""
 
-from __future__ import annotations
-
 import json
 import time
 import urllib.error

@@ -1,7 +1,5 @@
 """What is hard to provoke in a real cluster: each situation with a real client (librdkafka by confluent-kafka)."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Clusters that stay after their tests, for a look at them."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

@@ -1,7 +1,5 @@
 """The examples in Python, YAML and shell. The tests of the other packages run theirs, through examples.py."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Clusters of several nodes, and the names of clusters and their topics."""
 
-from __future__ import annotations
-
 import socket
 import struct
 import time

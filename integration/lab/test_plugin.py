@@ -1,7 +1,5 @@
 """The lifetime of clusters in the Python package, and its pytest plugin."""
 
-from __future__ import annotations
-
 import gc
 import json
 import os

@@ -1,7 +1,5 @@
 """The lines of checks/docs/promise.txt that declarations cannot prove, checked by running klamm."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The schema registry of a cluster."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import urllib.error

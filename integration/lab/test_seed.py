@@ -1,7 +1,5 @@
 """`klamm seed` and `klamm dump`."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """States of clusters: kept, made anew and put back under clients that stay connected."""
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Clients of earlier Kafka releases, and clusters that offer only what such a release has."""
 
-from __future__ import annotations
-
 import json
 import socket
 import struct

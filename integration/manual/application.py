@@ -3,8 +3,6 @@
 It prints each acknowledged and each consumed record, and the positions at which it stops. It exits if a write fails.
 """
 
-from __future__ import annotations
-
 import itertools
 import signal
 import sys

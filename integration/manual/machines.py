@@ -3,8 +3,6 @@
 Each has its own network, mount and host name namespaces. Nothing connects them to the real network.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re
@@ -14,7 +12,6 @@ import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 from manual import Text
 
@@ -22,10 +19,9 @@ PATIENCE = 120
 # Directories in which a machine can create entries. It sees the real ones through links, except the hidden.
 LAYERED = ("etc", "var/lib")
 HIDDEN = ("klamm", "hosts", "nsswitch.conf", "resolv.conf", "krb5.conf")
-Found = TypeVar("Found")
 
 
-def until(what: str, condition: Callable[[], Found | None]) -> Found:
+def until[Found](what: str, condition: Callable[[], Found | None]) -> Found:
     deadline = time.monotonic() + PATIENCE
     while not (found := condition()):
         assert time.monotonic() < deadline, f"timed out waiting for {what}"

@@ -1,7 +1,5 @@
 """The examples of the manual, and the record of which of them the tests use."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Callable

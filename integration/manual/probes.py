@@ -1,7 +1,5 @@
 """Ways to see the effect of an example. `options` are kcat's."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

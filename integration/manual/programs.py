@@ -1,7 +1,5 @@
 """The programs that the examples call."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

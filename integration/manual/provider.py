@@ -1,7 +1,5 @@
 """An OAuth provider at https://id.example.com, for the client `kafka`. Its keys are in the working directory."""
 
-from __future__ import annotations
-
 import base64
 import json
 import ssl

@@ -1,7 +1,5 @@
 """The routes back to Apache Kafka in migration.md, with Apache Kafka's own programs and a running application."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from pathlib import Path
@@ -104,7 +102,7 @@ def move(network: Network, examples: list[Example], count: int) -> None:
     join, listener, in_sync, properties, start, add_voter, removal = examples
     old = network.several("first", "second", "third")[:count]
     new = network.several("kafka4", "kafka5", "kafka6")[:count]
-    nodes = [machine.serve(command) for machine, command in zip(old, join.parts)]
+    nodes = [machine.serve(command) for machine, command in zip(old, join.parts, strict=False)]
     laptop = network.machine()
     application = Application(Client(laptop, "first:9092,kafka4:9092"), count)
 
@@ -160,7 +158,7 @@ def test_static_voters_are_replaced_in_place(network: Network, examples: list[Ex
     application = Application(client, 3)
 
     client.machine.run(replicate)
-    for machine, node in zip(machines, nodes):
+    for machine, node in zip(machines, nodes, strict=False):
         node.stop()
         machine.start(replace).line(STARTED)
         until("the replicas to be in sync", lambda: not client.machine.run(caught_up))
@@ -194,7 +192,7 @@ def test_mirror_maker_copies_the_records_and_no_group_skips_one(network: Network
     mirror_maker.interrupt()
 
     translated = commits(laptop.run(groups))
-    for (partition, offset, _), (_, new_offset, _) in zip(acknowledged, copies):
+    for (partition, offset, _), (_, new_offset, _) in zip(acknowledged, copies, strict=False):
         assert offset < AUDITED or translated.get(("audit", partition), 0) <= new_offset
     laptop.run(rewind)
     assert commits(laptop.run(groups)) == ends | {("audit", partition): 0 for partition in range(3)}

@@ -1,7 +1,5 @@
 """Backups and restores: backup.md."""
 
-from __future__ import annotations
-
 import configparser
 import json
 import re
@@ -237,7 +235,10 @@ class Application:
     def await_copy(self, topic: str) -> None:
         """Waits until each partition has a record that is newer than now, and only in the bucket."""
         ends = self.offsets(topic, "latest")
-        until(f"a copy of {topic}", lambda: all(map(int.__gt__, self.offsets(topic, "earliest-local"), ends)))
+        until(
+            f"a copy of {topic}",
+            lambda: all(map(int.__gt__, self.offsets(topic, "earliest-local"), ends, strict=False)),
+        )
 
     def output(self) -> tuple[dict[str, list[int]], list[str]]:
         counts = defaultdict(list)
@@ -312,6 +313,6 @@ def test_a_job_is_exact_after_the_loss_of_all_disks(network: Network, examples: 
     job.interrupt()
     # The bucket also has the lost cluster's segments with these offsets.
     ends = application.offsets("counts", "latest")
-    until("the copy", lambda: all(map(int.__ge__, application.offsets("counts", "earliest-local"), ends)))
+    until("the copy", lambda: all(map(int.__ge__, application.offsets("counts", "earliest-local"), ends, strict=False)))
     assert application.output() == expected
     assert "Warning" not in run_service(laptop, service)

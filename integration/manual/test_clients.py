@@ -1,7 +1,5 @@
 """One broker and its clients: README.md, clients.md, testing.md, tools.md and troubleshooting.md."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Clusters: cluster.md and migration.md."""
 
-from __future__ import annotations
-
 from machines import Machine, Network, Process, until
 from manual import Example, Text, runs
 from probes import TRUST, Client, login, voters
@@ -78,7 +76,7 @@ def test_local_secured(machine: Machine, examples: list[Example]) -> None:
 @runs("cluster/join", "cluster/doctor", "cluster/min-insync")
 def test_join(network: Network, examples: list[Example]) -> None:
     machines = network.several("first", "second", "third")
-    nodes = [machine.serve(command) for machine, command in zip(machines, examples[0].parts)]
+    nodes = [machine.serve(command) for machine, command in zip(machines, examples[0].parts, strict=False)]
     client = Client(network.machine(), "second:9092")
     assert_three_replicas(client)
     client.await_voters(1, 2, 3)
@@ -88,7 +86,7 @@ def test_join(network: Network, examples: list[Example]) -> None:
         output.compare(client.machine.run(command), r"(?<=of cluster )[\w-]{22}")
     for node in nodes:
         node.kill()
-    for node in [machine.start(command) for machine, command in zip(machines, examples[0].parts)]:
+    for node in [machine.start(command) for machine, command in zip(machines, examples[0].parts, strict=False)]:
         node.ready()
     client.await_record("orders", "round trip")
 
@@ -136,7 +134,7 @@ def test_dynamic_voters(network: Network, examples: list[Example]) -> None:
     nodes = serve_all(machines, start)
     assert_three_replicas(client)
 
-    for machine, node in zip(machines, nodes):
+    for machine, node in zip(machines, nodes, strict=False):
         node.kill()
         machine.erase("/var/lib/klamm")
         configure(machine, dynamic, 1)

@@ -1,7 +1,5 @@
 """Continuous queries: continuous-queries.md."""
 
-from __future__ import annotations
-
 from machines import Machine
 from manual import Example, runs
 

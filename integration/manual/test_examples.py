@@ -1,7 +1,5 @@
 """examples/: the GitHub workflow, the continuous query, and the mounts of Compose. ../README.md lists the others."""
 
-from __future__ import annotations
-
 import re
 from pathlib import PurePosixPath
 from typing import Any

@@ -1,7 +1,5 @@
 """The commands in the running text of the manual."""
 
-from __future__ import annotations
-
 import re
 import shlex
 

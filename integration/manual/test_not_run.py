@@ -1,7 +1,5 @@
 """What can be checked of the blocks that are declared "not run"."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import subprocess

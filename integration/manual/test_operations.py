@@ -1,7 +1,5 @@
 """Running klamm: the pages in docs/operate."""
 
-from __future__ import annotations
-
 import re
 import shutil
 

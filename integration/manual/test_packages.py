@@ -1,7 +1,5 @@
 """The packages for Python, Node.js, Java and Go of packages.md, built from this checkout around the tested program."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

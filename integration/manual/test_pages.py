@@ -1,7 +1,5 @@
 """No block of the manual escapes the tests."""
 
-from __future__ import annotations
-
 import importlib
 from pathlib import Path
 

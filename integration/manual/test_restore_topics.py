@@ -1,7 +1,5 @@
 """`klamm restore --topic` on three secured nodes under load: backup.md."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

@@ -1,7 +1,5 @@
 """The schema registry: schema-registry.md."""
 
-from __future__ import annotations
-
 import re
 
 from machines import Machine

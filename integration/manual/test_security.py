@@ -1,7 +1,5 @@
 """Secured brokers: the pages in docs/security."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What packages.md says of the systemd service, with a socket in place of systemd."""
 
-from __future__ import annotations
-
 import shlex
 import socket
 import tempfile

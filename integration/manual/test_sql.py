@@ -1,7 +1,5 @@
 """SQL over topics: sql.md."""
 
-from __future__ import annotations
-
 import subprocess
 
 from machines import Machine

@@ -1,7 +1,5 @@
 """The console tools: tools.md."""
 
-from __future__ import annotations
-
 from machines import Machine
 from manual import Example, runs
 

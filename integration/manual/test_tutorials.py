@@ -1,7 +1,5 @@
 """The tutorials, each from its first block to its last."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Schema validation at produce: schema-registry.md."""
 
-from __future__ import annotations
-
 from machines import Machine
 from manual import Example, runs
 

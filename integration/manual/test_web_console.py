@@ -1,7 +1,5 @@
 """Web console: console.md."""
 
-from __future__ import annotations
-
 import json
 
 from machines import Machine, Network, until

@@ -1,7 +1,5 @@
 """topic_clients.py ACTION BOOTSTRAP [TOPIC…]: the independent clients of test_restore_topics.py."""
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import json

@@ -1,7 +1,5 @@
 """The JSON schemas in Apache Kafka's jars, from which Kafka generates the classes of its messages and records."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

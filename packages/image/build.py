@@ -5,8 +5,6 @@
 Each directory becomes a layer. docker, podman, skopeo, containerd and kind read the file.
 """
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import io

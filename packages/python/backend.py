@@ -5,21 +5,20 @@ that of the program (`linux-aarch64`), `notices` the file with the licenses of i
 `email` and `url` are those of scripts/release.conf.
 """
 
-from __future__ import annotations
-
 import base64
 import functools
 import hashlib
 import platform
-import re
 import struct
 import subprocess
 import sys
+import tomllib
 import zipfile
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
+PROJECT = tomllib.loads((HERE / "pyproject.toml").read_text(encoding="utf-8"))["project"]
 # The start of a 64-bit, little-endian ELF file, and the type of the program header that names the dynamic loader.
 ELF_MAGIC = b"\x7fELF\x02\x01"
 PT_INTERP = 3
@@ -59,24 +58,17 @@ def _program() -> bytes:
 
 def _version() -> str:
     """Returns the version as Python spells it: 0.2.0-rc.1 is 0.2.0rc1."""
-    release, _, pre_release = _field("version").partition("-")
+    version: str = PROJECT["version"]
+    release, _, pre_release = version.partition("-")
     return release + pre_release.replace("alpha", "a").replace("beta", "b").replace(".", "")
 
 
-def _field(name: str) -> str:
-    found = re.search(rf'^{name} = "(.*)"$', (HERE / "pyproject.toml").read_text(encoding="utf-8"), re.MULTILINE)
-    if not found:
-        raise ValueError(f"pyproject.toml has no {name}")
-    return found[1]
-
-
 def _optional_metadata(settings: dict[str, str]) -> str:
-    listed = (HERE / "pyproject.toml").read_text(encoding="utf-8")
     fields = [
         ("Author", settings.get("owner")),
         ("Author-email", settings.get("email")),
         ("Project-URL", settings.get("url") and f"Repository, {settings['url']}"),
-        *(("Classifier", classifier) for classifier in re.findall(r'"(.* :: .*)"', listed)),
+        *(("Classifier", classifier) for classifier in PROJECT["classifiers"]),
     ]
     return "".join(f"{name}: {value}\n" for name, value in fields if value)
 
@@ -86,14 +78,14 @@ def build_wheel(
 ) -> str:
     """Writes the wheel into a directory and returns its file name."""
     settings = config_settings or {}
-    name, version, platforms = _field("name"), _version(), _platforms(settings.get("platform"))
+    name, version, platforms = PROJECT["name"], _version(), _platforms(settings.get("platform"))
     licenses = {"LICENSE": ROOT / "LICENSE"}
     if "notices" in settings:
         licenses["THIRD-PARTY-NOTICES"] = Path(settings["notices"])
     info = f"{name}-{version}.dist-info"
     metadata = (
-        f"Metadata-Version: 2.4\nName: {name}\nVersion: {version}\nSummary: {_field('description')}\n"
-        f"Requires-Python: {_field('requires-python')}\nLicense-Expression: {_field('license')}\n"
+        f"Metadata-Version: 2.4\nName: {name}\nVersion: {version}\nSummary: {PROJECT['description']}\n"
+        f"Requires-Python: {PROJECT['requires-python']}\nLicense-Expression: {PROJECT['license']}\n"
         + "".join(f"License-File: {file}\n" for file in licenses)
         + _optional_metadata(settings)
         + "Description-Content-Type: text/markdown\n\n"

@@ -4,8 +4,6 @@ cargo runs test binaries in series, without timings or timeouts. cargo-nextest i
 schedule the suites in other languages.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Compiles the tests, and reports each test program as soon as it is linked."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

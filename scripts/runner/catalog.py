@@ -1,7 +1,5 @@
 """Finds all tests of the repository."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Runs jobs in parallel, each in a process group of its own and with a timeout. Nothing is retried."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

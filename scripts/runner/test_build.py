@@ -1,7 +1,5 @@
 """Tests run while others compile. That must hide neither a compiler error nor tiers that do not add up."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """make must hand whole paths to its commands, whatever the clone's path is."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The runner must never report a pass for a test that failed or did not run."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 import unittest

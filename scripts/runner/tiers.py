@@ -1,7 +1,5 @@
 """Assigns tests to tiers by the rules of .ci/tests.txt, and checks that the tiers add up to all tests."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 

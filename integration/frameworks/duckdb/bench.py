@@ -3,8 +3,6 @@
 The shell imports the same JSON values from a file into a temporary database, and runs the same query.
 """
 
-from __future__ import annotations
-
 import csv
 import json
 import os

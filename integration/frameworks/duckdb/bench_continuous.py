@@ -4,8 +4,6 @@ Both process in one thread, exactly once, and write one update for each record. 
 Kafka Streams needs no repartition topic. Times of processing leave out the start of the program.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import os

@@ -7,8 +7,6 @@ continuous SEED SCRIPTS                   checks so many random continuous queri
 execute SCRIPT                            prints the rows of each statement
 """
 
-from __future__ import annotations
-
 import io
 import json
 import random

@@ -3,8 +3,6 @@
 DuckDB answers random queries from the rows themselves. Each topic has two schema versions: the second adds `channel`.
 """
 
-from __future__ import annotations
-
 import datetime as dt
 import itertools
 import json

@@ -3,8 +3,6 @@
 See `make bench-tiered`. Linux only.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import socket

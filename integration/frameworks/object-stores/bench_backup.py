@@ -3,8 +3,6 @@
 See `make bench-backup`. Linux only.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

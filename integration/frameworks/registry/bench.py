@@ -1,7 +1,5 @@
 """Measures the schema registry and prints a table. See `make bench-registry`."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """A cluster of its own for each test of faststream that connects: `pytest -p own_cluster`, or in its conftest.py."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests of the installed package with a real client."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

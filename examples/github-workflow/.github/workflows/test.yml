@@ -10,7 +10,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
         with:
-          python-version: "3.12"
+          python-version: "3.15"
       # The broker is ready when this step ends, and stops with the job.
       - id: kafka
         uses: OWNER/klamm/packages/action@v0.1.0

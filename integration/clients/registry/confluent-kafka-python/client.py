@@ -55,7 +55,7 @@ def deserializer() -> Callable[[bytes, SerializationContext], Any]:
 
 def write(topic: str, *records: str) -> None:
     producer = Producer({"bootstrap.servers": BOOTSTRAP})
-    for version, record in zip(records[::2], records[1::2]):
+    for version, record in zip(records[::2], records[1::2], strict=False):
         try:
             value = serialize(version, record, SerializationContext(topic, MessageField.VALUE))
         except SchemaRegistryError as error:

@@ -3,8 +3,6 @@
 A source that another statement writes is itself compared, so the whole chain is.
 """
 
-from __future__ import annotations
-
 import json
 import struct
 from collections import Counter, defaultdict

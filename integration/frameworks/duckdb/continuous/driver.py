@@ -1,7 +1,5 @@
 """Runs generated scripts on three nodes, and disturbs the process or the cluster after each batch of records."""
 
-from __future__ import annotations
-
 import random
 import signal
 import subprocess

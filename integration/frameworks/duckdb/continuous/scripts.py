@@ -3,8 +3,6 @@
 Every stream has the columns of COLUMNS, so any statement can read the result of an earlier one.
 """
 
-from __future__ import annotations
-
 import json
 import random
 from dataclasses import dataclass, field

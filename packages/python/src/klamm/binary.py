@@ -1,7 +1,5 @@
 """Location of the klamm program."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import site

@@ -1,7 +1,5 @@
 """A broker as a child process."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Clusters for tests in one process: each is there in milliseconds, and can be broken and questioned."""
 
-from __future__ import annotations
-
 import gc
 import http.client
 import json
@@ -13,7 +11,7 @@ import weakref
 from collections.abc import Iterable, Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from types import TracebackType
 from typing import Any
@@ -104,7 +102,7 @@ class Clock:
 
     def now(self) -> datetime:
         """The time, in UTC."""
-        return datetime.fromtimestamp(self._kafka._ask("GET", "/clock")["now_ms"] / 1000, timezone.utc)
+        return datetime.fromtimestamp(self._kafka._ask("GET", "/clock")["now_ms"] / 1000, UTC)
 
     def stop(self) -> None:
         """Stops the clock."""
@@ -129,7 +127,7 @@ class Clock:
         A datetime without a time zone is local time.
         """
         if isinstance(time, datetime):
-            time = time.astimezone(timezone.utc).isoformat(timespec="milliseconds")
+            time = time.astimezone(UTC).isoformat(timespec="milliseconds")
         return self._set(f"to {time}")
 
     def _set(self, change: str) -> list[str]:

@@ -1,7 +1,5 @@
 """Fixtures for pytest: a Kafka cluster for each test. All tests of a run share one process, also with pytest-xdist."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import socket

@@ -1,7 +1,5 @@
 """Records, and their form in the lab's HTTP interface."""
 
-from __future__ import annotations
-
 import base64
 from dataclasses import dataclass
 from typing import Any
