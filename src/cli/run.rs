@@ -102,7 +102,7 @@ fn run_command(line: CommandLine) -> Result<(), Box<dyn Error>> {
                 tracing::info!(target: LOG_TARGET, "these variables configure the broker: {names}");
             }
 
-            let data = Some(settings.data_dir.as_path()).filter(|_| !settings.ephemeral);
+            let data = (!settings.ephemeral).then_some(settings.data_dir.as_path());
             let missing =
                 MissingRoute::find(&settings.broker, &settings.listeners, &settings.controllers, data);
             if let Some(route) = missing {

@@ -24,7 +24,7 @@ pub(crate) fn restore(
     for (name, value) in
         defaults.iter().filter(|(name, _)| !before.contains_key(*name) || is_restored(&before, name))
     {
-        let value = Some(value.as_str()).filter(|_| !config.has_static_default(name));
+        let value = (!config.has_static_default(name)).then_some(value.as_str());
         // All brokers need the same minimum, so the controller applies that of a file.
         let mark = if name == MIN_ISR { MIN_ISR_OF_FILES.to_owned() } else { format!("{RESTORED}{name}") };
         set_for_cluster(image, name, value)?;

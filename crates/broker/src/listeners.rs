@@ -347,7 +347,7 @@ pub(super) fn serve(
     tasks: &TaskTracker,
 ) -> (Vec<SocketAddr>, LocalNode) {
     let broker_listeners = bound.iter().filter(|bound| bound.config.kind.serves_broker()).count();
-    let protected = Some(inter_broker_listener(&bound, config).to_string()).filter(|_| broker_listeners > 1);
+    let protected = (broker_listeners > 1).then(|| inter_broker_listener(&bound, config).to_string());
 
     let descriptors = Descriptors::now();
     let connections = usize::try_from(descriptors.connections).unwrap_or(usize::MAX);

@@ -10,7 +10,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use serde_json::json;
 
@@ -32,12 +32,12 @@ pub(crate) fn only(form: &FormData, names: &[&str]) -> Result<()> {
 }
 
 /// The field that makes a form lead to the preview.
-pub(crate) fn preview_field() -> Markup {
+pub(crate) fn preview_field() -> Html {
     ui::hidden("preview", "true")
 }
 
 /// The field that makes a form lead to the preview only if something can be lost.
-pub(crate) fn preview_of_loss_field() -> Markup {
+pub(crate) fn preview_of_loss_field() -> Html {
     ui::hidden("confirm", "")
 }
 
@@ -68,7 +68,7 @@ pub(crate) struct PreviewedChange {
     possible_losses: Vec<String>,
     warnings: Vec<String>,
     notes: Vec<String>,
-    details: Markup,
+    details: Html,
     /// Parameters that the preview has resolved, so that the confirmation does what it has shown.
     pinned: Vec<(&'static str, String)>,
     /// Checksum of what must not change between preview and confirmation.
@@ -96,7 +96,7 @@ impl PreviewedChange {
             possible_losses: Vec::new(),
             warnings: Vec::new(),
             notes: Vec::new(),
-            details: Markup::default(),
+            details: Html::default(),
             pinned: Vec::new(),
             basis: 0,
             denial: None,
@@ -159,7 +159,7 @@ impl PreviewedChange {
         self.notes.push(sentence);
     }
 
-    pub(crate) fn set_details(&mut self, details: Markup) {
+    pub(crate) fn set_details(&mut self, details: Html) {
         self.details = details;
     }
 
@@ -261,7 +261,7 @@ impl PreviewedChange {
     }
 
     /// The request again, as hidden fields.
-    fn fields(&self, form: &FormData) -> Markup {
+    fn fields(&self, form: &FormData) -> Html {
         html! {
             @for (name, value) in form.iter() {
                 @if !PARAMETERS.contains(&name) && self.pinned.iter().all(|(pinned, _)| *pinned != name) {
@@ -273,7 +273,7 @@ impl PreviewedChange {
         }
     }
 
-    fn render(&self, visit: &Visit, failure: Option<&str>) -> Markup {
+    fn render(&self, visit: &Visit, failure: Option<&str>) -> Html {
         let ChangeTarget { kind, name, path } = &self.target;
         let rows = html! {
             @for Difference { what, old, new } in self.differences.iter().take(ROWS_SHOWN) {

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Redirect, Response};
-use maud::Markup;
+use maud::Html;
 use regex::{Captures, Regex};
 
 use crate::browser;
@@ -37,11 +37,10 @@ impl Root {
         Self(self.0.strip_suffix("/..").unwrap_or(&self.0).to_owned())
     }
 
-    pub(crate) fn render(&self, markup: Markup) -> String {
-        let Some(address) = &*ADDRESS else { return markup.0 };
-        address
-            .replace_all(&markup.0, |found: &Captures<'_>| format!("{}{}/", &found[1], self.0))
-            .into_owned()
+    pub(crate) fn render(&self, markup: Html) -> String {
+        let markup = markup.into_string();
+        let Some(address) = &*ADDRESS else { return markup };
+        address.replace_all(&markup, |found: &Captures<'_>| format!("{}{}/", &found[1], self.0)).into_owned()
     }
 
     /// Redirects to a path of the console.

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::{StatusCode, header};
-use axum::response::{Html, IntoResponse, Response};
+use axum::response::{self, IntoResponse, Response};
 use futures_util::stream;
-use maud::Markup;
+use maud::Html;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
@@ -130,7 +130,7 @@ impl Visit {
         section: NavSection,
         title: &str,
         data: &impl Serialize,
-        render: impl FnOnce() -> Markup,
+        render: impl FnOnce() -> Html,
     ) -> Response {
         if self.wants_json {
             self.json(to_json(data))
@@ -151,7 +151,7 @@ impl Visit {
         status: StatusCode,
         section: NavSection,
         title: &str,
-        content: &Markup,
+        content: &Html,
     ) -> Response {
         let frame = PageFrame {
             section,
@@ -163,7 +163,7 @@ impl Visit {
             done: self.done,
             warnings: self.take_warnings(),
         };
-        (status, Html(self.root.render(layout::page(&frame, content)))).into_response()
+        (status, response::Html(self.root.render(layout::page(&frame, content)))).into_response()
     }
 
     /// Responds to an action that succeeded: with its result as JSON, or with the page to go to.

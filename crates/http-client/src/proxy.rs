@@ -86,7 +86,7 @@ impl Exceptions {
             }
             Self::Environment(hosts) => {
                 // Only the matcher's verdict is used, not its proxy.
-                let matcher = Matcher::builder().all("http://localhost").no(hosts.clone()).build();
+                let matcher = Matcher::builder().all("http://localhost").no(hosts.clone()).build_lossy();
                 is_loopback
                     || hosts.trim() == "*"
                     || url.as_str().parse().is_ok_and(|uri| matcher.intercept(&uri).is_none())

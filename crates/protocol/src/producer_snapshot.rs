@@ -68,5 +68,5 @@ pub fn decode(bytes: &[u8]) -> Result<Vec<ProducerEntry>, String> {
         coordinator_epoch: entry.get_i32(),
         transaction_start: Some(entry.get_i64()).filter(|offset| *offset >= 0),
     };
-    Ok(entries.chunks_exact(ENTRY_BYTES).map(decode_entry).collect())
+    Ok(entries.as_chunks::<ENTRY_BYTES>().0.iter().map(|entry| decode_entry(entry)).collect())
 }

@@ -172,7 +172,8 @@ impl Lookup {
         if !files.aborted.len().is_multiple_of(ABORTED_ENTRY_BYTES) {
             return Err("truncated transaction index".to_owned());
         }
-        let aborted = files.aborted.chunks_exact(ABORTED_ENTRY_BYTES).map(|mut entry| {
+        let aborted = files.aborted.as_chunks::<ABORTED_ENTRY_BYTES>().0.iter().map(|entry| {
+            let mut entry = entry.as_slice();
             let version = entry.get_i16();
             let aborted = AbortedTransaction {
                 producer_id: entry.get_i64(),

@@ -393,14 +393,13 @@ fn murmur2(data: &[u8]) -> u32 {
     const MULTIPLIER: u32 = 0x5bd1_e995;
     let length = u32::try_from(data.len()).unwrap_or(u32::MAX);
     let mut hash = SEED ^ length;
-    let mut chunks = data.chunks_exact(4);
-    for chunk in &mut chunks {
-        let word = chunk.iter().rev().fold(0, |word: u32, byte| word << 8 | u32::from(*byte));
-        let word = word.wrapping_mul(MULTIPLIER);
+    let (chunks, rest) = data.as_chunks();
+    for chunk in chunks {
+        let word = u32::from_le_bytes(*chunk).wrapping_mul(MULTIPLIER);
         let word = (word ^ word >> 24).wrapping_mul(MULTIPLIER);
         hash = hash.wrapping_mul(MULTIPLIER) ^ word;
     }
-    let rest = chunks.remainder();
+
     if !rest.is_empty() {
         let word = rest.iter().rev().fold(0, |word: u32, byte| word << 8 | u32::from(*byte));
         hash = (hash ^ word).wrapping_mul(MULTIPLIER);

@@ -56,7 +56,7 @@ pub fn parse_value(text: &str) -> Result<String, String> {
 /// Decodes the bytes of a file. Properties are ISO-8859-1, unless the file has a byte-order mark.
 pub fn decode(bytes: &[u8]) -> String {
     let wide = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
+        let units = bytes.as_chunks().0.iter().copied().map(unit);
         String::from_utf16_lossy(&units.collect::<Vec<u16>>())
     };
     match bytes {

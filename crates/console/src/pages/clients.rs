@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use crate::error::Result;
@@ -71,12 +71,12 @@ fn merge(reports: &[Report]) -> Vec<Connected> {
     merged.into_values().collect()
 }
 
-pub(super) fn scope(sees_all_users: bool) -> Markup {
+pub(super) fn scope(sees_all_users: bool) -> Html {
     html! { @if !sees_all_users { p.muted { "Only your own user is shown. Seeing all users needs ALTER on the cluster." } } }
 }
 
 /// A client, with a link to its requests.
-pub(super) fn identity(client_id: &str, host: &str, principal: &str) -> Markup {
+pub(super) fn identity(client_id: &str, host: &str, principal: &str) -> Html {
     html! {
         @if client_id.is_empty() { span.muted { "No client id" } } @else {
             a href=(url("/requests", &[("client", client_id)])) { (clipped(client_id, 80)) }
@@ -121,7 +121,7 @@ pub(crate) async fn connected(visit: &Visit) -> Result<Response> {
     }))
 }
 
-fn client_table(clients: &[Connected], now_ms: TimestampMs) -> Markup {
+fn client_table(clients: &[Connected], now_ms: TimestampMs) -> Html {
     let rows = html! {
         @for Connected { nodes, client } in clients {
             tr {
@@ -204,7 +204,7 @@ pub(crate) async fn refused(visit: &Visit) -> Result<Response> {
     }))
 }
 
-pub(super) fn refusal_table(refusals: &[Refused], now_ms: TimestampMs) -> Markup {
+pub(super) fn refusal_table(refusals: &[Refused], now_ms: TimestampMs) -> Html {
     let rows = html! {
         @for Refused { node, refusal, is_resolved } in refusals {
             tr {

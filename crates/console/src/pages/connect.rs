@@ -1,6 +1,6 @@
 //! Settings and commands with which a client connects.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use crate::session::ClientListenerInfo;
@@ -131,7 +131,7 @@ impl ClientEndpoint {
     }
 }
 
-pub(super) fn instructions(endpoints: &[ClientEndpoint]) -> Markup {
+pub(super) fn instructions(endpoints: &[ClientEndpoint]) -> Html {
     html! {
         @for endpoint in endpoints {
             (card(&format!("Connect to listener {}", endpoint.listener), &html! {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::clients;
@@ -181,7 +181,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Response> {
     }))
 }
 
-pub(super) fn state_badge(state: &str) -> Markup {
+pub(super) fn state_badge(state: &str) -> Html {
     match state {
         "Stable" => ui::badge(Tone::Good, state),
         "Empty" | "Dead" => html! { span.badge { (state) } },
@@ -189,14 +189,14 @@ pub(super) fn state_badge(state: &str) -> Markup {
     }
 }
 
-pub(super) fn lag_text(lag: Option<i64>, is_partial: bool) -> Markup {
+pub(super) fn lag_text(lag: Option<i64>, is_partial: bool) -> Html {
     html! {
         (optional(lag, number))
         @if is_partial && lag.is_some() { " " span.badge.warning title="Partitions that are neither assigned nor committed are not counted" { "partial" } }
     }
 }
 
-pub(super) fn table(rows: &[GroupRow], sort: Option<Sort<'_>>) -> Markup {
+pub(super) fn table(rows: &[GroupRow], sort: Option<Sort<'_>>) -> Html {
     let rows = html! {
         @for GroupRow { group, member_count, topics, lag, is_lag_partial, lag_history, lag_gaps } in rows {
             tr {

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -189,7 +189,7 @@ pub(crate) async fn change(visit: &Visit) -> Result<Response> {
     }
 }
 
-fn cluster_card(cluster: &Cluster, is_writable: bool) -> Markup {
+fn cluster_card(cluster: &Cluster, is_writable: bool) -> Html {
     let button = |action: &str, id: Option<u64>, text: &str, label: &str| {
         html! {
             form method="post" action="/lab" {
@@ -231,7 +231,7 @@ fn cluster_card(cluster: &Cluster, is_writable: bool) -> Markup {
     }
 }
 
-fn render(visit: &Visit, page: &LabPage, failure: Option<&str>) -> Markup {
+fn render(visit: &Visit, page: &LabPage, failure: Option<&str>) -> Html {
     let is_writable = !visit.console.is_read_only;
     let mut names: Vec<_> = page.clusters.iter().map(|cluster| (&*cluster.name, &*cluster.name)).collect();
     names.sort_by_key(|(name, _)| *name != "main");

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::clients;
@@ -207,7 +207,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
     Ok(visit.page(NavSection::Overview, "Overview", &overview, || render(visit, &overview)))
 }
 
-fn charts(history: &[SampleSum]) -> Markup {
+fn charts(history: &[SampleSum]) -> Html {
     let series = |value: fn(&Sample) -> Option<f64>| {
         history.iter().map(|SampleSum { total, .. }| (total.at_ms, value(total))).collect::<Vec<_>>()
     };
@@ -229,7 +229,7 @@ fn charts(history: &[SampleSum]) -> Markup {
     }
 }
 
-fn first_record(visit: &Visit, endpoint: &ClientEndpoint) -> Markup {
+fn first_record(visit: &Visit, endpoint: &ClientEndpoint) -> Html {
     ui::card(
         "Send your first record",
         &html! {
@@ -244,7 +244,7 @@ fn first_record(visit: &Visit, endpoint: &ClientEndpoint) -> Markup {
     )
 }
 
-fn render(visit: &Visit, overview: &Overview) -> Markup {
+fn render(visit: &Visit, overview: &Overview) -> Html {
     let Overview { brokers, unconfirmed_brokers, problems, endpoints, .. } = overview;
     let online_brokers = brokers.iter().filter(|broker| !broker.is_fenced).count();
     let health = match overview.health {

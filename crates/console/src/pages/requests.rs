@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::clients::{identity, look_up_topics, refusal_table, scope};
@@ -126,7 +126,7 @@ fn recent_refusals(visit: &Visit, reports: &[Report]) -> Vec<Refused> {
     refusals
 }
 
-fn refusal_card(visit: &Visit, data: &Requests) -> Markup {
+fn refusal_card(visit: &Visit, data: &Requests) -> Html {
     let client_filter = visit.form.get("client").unwrap_or(visit.form.text("q"));
     html! {
         @if data.refusal.is_some() {
@@ -141,7 +141,7 @@ fn refusal_card(visit: &Visit, data: &Requests) -> Markup {
     }
 }
 
-fn request_card(visit: &Visit, data: &Requests) -> Markup {
+fn request_card(visit: &Visit, data: &Requests) -> Html {
     html! {
         section.card {
             div.pager {
@@ -166,7 +166,7 @@ fn request_card(visit: &Visit, data: &Requests) -> Markup {
     }
 }
 
-fn request_table(requests: &[Received]) -> Markup {
+fn request_table(requests: &[Received]) -> Html {
     let rows = html! {
         @for Received { node, request } in requests {
             tr {
@@ -189,7 +189,7 @@ fn request_table(requests: &[Received]) -> Markup {
     ui::table("Requests", &["Request", "About", "Result", "Client", "#Duration"], &rows)
 }
 
-fn result(request: &LoggedRequest) -> Markup {
+fn result(request: &LoggedRequest) -> Html {
     html! {
         @if request.errors.is_empty() {
             @if request.is_idle { span.badge { "Idle" } } @else { (ui::badge(Tone::Good, "OK")) }

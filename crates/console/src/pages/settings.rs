@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::confirmation::{PreviewedChange, preview_field};
 use crate::error::{Error, Result};
@@ -79,7 +79,7 @@ pub(crate) fn value_text(name: &str, value: Option<&str>) -> String {
     }
 }
 
-fn value_markup(name: &str, value: Option<&str>) -> Markup {
+fn value_markup(name: &str, value: Option<&str>) -> Html {
     let Some(value) = value.filter(|value| !value.is_empty()) else {
         return html! { span.muted { (value_text(name, value)) } };
     };
@@ -89,7 +89,7 @@ fn value_markup(name: &str, value: Option<&str>) -> Markup {
     }
 }
 
-fn effective_markup(setting: &SettingRow) -> Markup {
+fn effective_markup(setting: &SettingRow) -> Html {
     if setting.is_sensitive {
         return html! { span.muted { (HIDDEN) } };
     }
@@ -139,7 +139,7 @@ pub(crate) struct Editor<'a> {
 
 impl Editor<'_> {
     /// The button that removes a value, if it is stored for what the page shows.
-    fn reset_form(&self, setting: &SettingRow, key: &ConfigKey) -> Markup {
+    fn reset_form(&self, setting: &SettingRow, key: &ConfigKey) -> Html {
         let scope = match (setting.source, key.scope == UpdateMode::Resource) {
             (SettingSource::Topic, true) => None,
             (SettingSource::Broker, false) => Some("node"),
@@ -155,7 +155,7 @@ impl Editor<'_> {
         }
     }
 
-    pub(crate) fn table(&self, settings: &[SettingRow]) -> Markup {
+    pub(crate) fn table(&self, settings: &[SettingRow]) -> Html {
         let rows = html! {
             @for setting @ SettingRow { name, default, source, .. } in settings {
                 tr {
@@ -178,7 +178,7 @@ impl Editor<'_> {
     }
 
     /// Opens the form for any setting, also one that the table hides until it is set.
-    pub(crate) fn chooser(&self, names: &[&str]) -> Markup {
+    pub(crate) fn chooser(&self, names: &[&str]) -> Html {
         html! {
             @if self.is_writable {
                 form.body action=(self.path) {
@@ -193,7 +193,7 @@ impl Editor<'_> {
     }
 
     /// The form for the setting that the parameter `name` selects.
-    pub(crate) fn form(&self, settings: &[SettingRow]) -> Markup {
+    pub(crate) fn form(&self, settings: &[SettingRow]) -> Html {
         let form = &self.visit.form;
         let Some(name) = form.get("name").map(str::trim).filter(|_| self.is_writable) else {
             return html! {};
@@ -246,7 +246,7 @@ fn choices(key: &ConfigKey) -> Vec<String> {
     choices
 }
 
-fn value_field(key: &ConfigKey, value: &str) -> Markup {
+fn value_field(key: &ConfigKey, value: &str) -> Html {
     let choices = choices(key);
     let suggestions: &[&str] =
         if matches!(key.name, "retention.ms" | "log.retention.ms") { &RETENTION_TIMES } else { &[] };
@@ -267,7 +267,7 @@ fn value_field(key: &ConfigKey, value: &str) -> Markup {
     }
 }
 
-fn scope_field(form: &FormData, key: &ConfigKey, setting: Option<&SettingRow>) -> Markup {
+fn scope_field(form: &FormData, key: &ConfigKey, setting: Option<&SettingRow>) -> Html {
     const ALL_NODES: (&str, &str) = ("cluster", "All nodes");
     const THIS_NODE: (&str, &str) = ("node", "This node");
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::topic::download::attachment;
@@ -147,7 +147,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
     Ok(visit.html(status, NavSection::Sql, "SQL", &content))
 }
 
-fn render_cell(cell: &Cell, column: &str) -> Markup {
+fn render_cell(cell: &Cell, column: &str) -> Html {
     let text = clipped(&cell.to_string(), CELL_SHOWN_MAX);
     let content = if let Cell::Integer(at_ms) = cell
         && column == "timestamp"
@@ -160,17 +160,18 @@ fn render_cell(cell: &Cell, column: &str) -> Markup {
     html! { td.mono.number[cell.is_number()].muted[*cell == Cell::Null] { (content) } }
 }
 
-fn render(table: &ResultTable) -> Markup {
+fn render(table: &ResultTable) -> Html {
     let mut rows = Vec::new();
     let mut remaining_bytes = SHOWN_MAX;
     for row in &table.rows {
         let cells =
             html! { @for (cell, column) in row.iter().zip(&table.columns) { (render_cell(cell, column)) } };
-        if cells.0.len() > remaining_bytes {
+        let cells = cells.into_string();
+        if cells.len() > remaining_bytes {
             break;
         }
-        remaining_bytes -= cells.0.len();
-        rows.push(cells);
+        remaining_bytes -= cells.len();
+        rows.push(Html::from_already_escaped(cells));
     }
 
     let mut columns = Vec::new();

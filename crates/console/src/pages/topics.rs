@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use serde_json::json;
 
@@ -133,7 +133,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Response> {
     }))
 }
 
-pub(super) fn status(topic: &TopicOverview) -> Markup {
+pub(super) fn status(topic: &TopicOverview) -> Html {
     match (topic.offline_partitions, topic.under_replicated_partitions) {
         (0, 0) => ui::badge(Tone::Good, "Online"),
         (0, behind) => ui::badge(Tone::Warning, &format!("{} under-replicated", number(behind))),
@@ -141,7 +141,7 @@ pub(super) fn status(topic: &TopicOverview) -> Markup {
     }
 }
 
-fn render(visit: &Visit, list: &TopicListPage, sort: Sort<'_>) -> Markup {
+fn render(visit: &Visit, list: &TopicListPage, sort: Sort<'_>) -> Html {
     html! {
         div.card {
             @if list.paging.total > 0 {

@@ -12,8 +12,8 @@ use nom::bytes::complete::{is_not, tag, tag_no_case, take_while1};
 use nom::character::complete::{anychar, char, digit1, multispace0, one_of};
 use nom::combinator::{all_consuming, cut, fail, map, map_res, not, peek, recognize, value, verify};
 use nom::multi::{many0, many0_count, separated_list1};
-use nom::sequence::{delimited, pair, preceded, terminated, tuple};
-use nom::{Finish as _, IResult};
+use nom::sequence::{delimited, pair, preceded, terminated};
+use nom::{Finish as _, IResult, Parser};
 
 use super::condition::{FieldComparison, FieldCondition, Operator};
 use crate::error::{Error, Result};
@@ -27,7 +27,7 @@ const MARKS: &str = "=!<>~[]()\"'";
 type Parsed<'a, T> = IResult<&'a str, T>;
 
 pub(super) fn parse(text: &str) -> Result<FieldCondition> {
-    let parsed = all_consuming(terminated(|text| any(text, 0), multispace0))(text).finish();
+    let parsed = all_consuming(terminated(|text| any(text, 0), multispace0)).parse(text).finish();
     parsed.map(|(_, condition)| condition).or_else(|error| {
         verbatim(text).ok_or_else(|| {
             let place = match error.input.trim() {
@@ -59,30 +59,34 @@ fn verbatim(text: &str) -> Option<FieldCondition> {
     (!is_mistake).then(|| FieldCondition::Compare(FieldComparison::verbatim(steps, value).into()))
 }
 
-fn keyword<'a>(word: &'static str, symbol: &'static str) -> impl FnMut(&'a str) -> Parsed<'a, &'a str> {
+fn keyword<'a>(
+    word: &'static str,
+    symbol: &'static str,
+) -> impl Parser<&'a str, Output = &'a str, Error = nom::error::Error<&'a str>> {
     preceded(multispace0, alt((terminated(tag_no_case(word), peek(one_of(" \t\n("))), tag(symbol))))
 }
 
 fn any(text: &str, depth: usize) -> Parsed<'_, FieldCondition> {
     let all =
         map(separated_list1(keyword("and", "&&"), cut(|text| operand(text, depth))), FieldCondition::All);
-    map(separated_list1(keyword("or", "||"), all), FieldCondition::Any)(text)
+    map(separated_list1(keyword("or", "||"), all), FieldCondition::Any).parse(text)
 }
 
 fn operand(text: &str, depth: usize) -> Parsed<'_, FieldCondition> {
     if depth == DEPTH_MAX {
-        return cut(fail)(text);
+        return cut(fail()).parse(text);
     }
     let negation = preceded(keyword("not", "!"), |text| operand(text, depth + 1));
     let group = delimited(char('('), |text| any(text, depth + 1), cut(pair(multispace0, char(')'))));
-    let comparison = tuple((path, delimited(multispace0, operator, multispace0), literal));
+    let comparison = (path, delimited(multispace0, operator, multispace0), literal);
     alt((
         map(negation, |inner| FieldCondition::Not(inner.into())),
         group,
         map(comparison, |(path, operator, (text, is_quoted))| {
             FieldCondition::Compare(FieldComparison::new(path, operator, text, is_quoted).into())
         }),
-    ))(text.trim_start())
+    ))
+    .parse(text.trim_start())
 }
 
 /// A string of JSON, or one of SQL.
@@ -91,23 +95,24 @@ fn quoted(text: &str) -> Parsed<'_, String> {
     let json =
         map_res(recognize(delimited(char('"'), characters, char('"'))), serde_json::from_str::<String>);
     let sql = delimited(char('\''), many0(alt((is_not("'"), value("'", tag("''"))))), char('\''));
-    alt((json, map(sql, |parts: Vec<&str>| parts.concat())))(text)
+    alt((json, map(sql, |parts: Vec<&str>| parts.concat()))).parse(text)
 }
 
 fn bare_name(text: &str) -> Parsed<'_, &str> {
     take_while1(|character: char| {
         !character.is_whitespace() && character != '.' && !MARKS.contains(character)
-    })(text)
+    })
+    .parse(text)
 }
 
 fn name(text: &str) -> Parsed<'_, Option<String>> {
-    map(alt((quoted, map(bare_name, str::to_owned))), Some)(text)
+    map(alt((quoted, map(bare_name, str::to_owned))), Some).parse(text)
 }
 
 /// `[*]` is no step, as a path without an index means any element.
 fn index(text: &str) -> Parsed<'_, Option<String>> {
     let step = map(alt((quoted, map(digit1, str::to_owned))), Some);
-    delimited(char('['), alt((step, value(None, char('*')))), char(']'))(text)
+    delimited(char('['), alt((step, value(None, char('*')))), char(']')).parse(text)
 }
 
 fn path(text: &str) -> Parsed<'_, Vec<String>> {
@@ -115,7 +120,7 @@ fn path(text: &str) -> Parsed<'_, Vec<String>> {
     let steps = pair(alt((root, name, index)), many0(alt((preceded(char('.'), name), index))));
     let steps =
         map(steps, |(first, rest)| first.into_iter().chain(rest.into_iter().flatten()).collect::<Vec<_>>());
-    verify(steps, |steps: &[String]| steps.len() <= DEPTH_MAX)(text)
+    verify(steps, |steps: &[String]| steps.len() <= DEPTH_MAX).parse(text)
 }
 
 fn operator(text: &str) -> Parsed<'_, Operator> {
@@ -127,7 +132,8 @@ fn operator(text: &str) -> Parsed<'_, Operator> {
         value(Operator::Less, tag("<")),
         value(Operator::Greater, tag(">")),
         value(Operator::Contains, tag("~")),
-    ))(text)
+    ))
+    .parse(text)
 }
 
 /// The text, and whether it has quotes.
@@ -135,5 +141,5 @@ fn literal(text: &str) -> Parsed<'_, (String, bool)> {
     let word = take_while1(|character: char| {
         !character.is_whitespace() && !MARKS.contains(character) && !"&|,;{*%".contains(character)
     });
-    alt((map(quoted, |text| (text, true)), map(word, |word: &str| (word.to_owned(), false))))(text)
+    alt((map(quoted, |text| (text, true)), map(word, |word: &str| (word.to_owned(), false)))).parse(text)
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::format::{UNKNOWN, duration};
 use klamm_base::types::TimestampMs;
@@ -25,7 +25,7 @@ fn axis_end(value: f64) -> f64 {
 }
 
 /// Draws the points that lie within `span_ms` before `end_ms`.
-fn line(points: &Points, end_ms: TimestampMs, span_ms: i64, top: f64) -> Markup {
+fn line(points: &Points, end_ms: TimestampMs, span_ms: i64, top: f64) -> Html {
     let x = |at_ms: TimestampMs| WIDTH * (1.0 - end_ms.saturating_sub(at_ms) as f64 / span_ms as f64);
     let path = |run: &Points| {
         let mut path = String::new();
@@ -57,7 +57,7 @@ fn axes<'a>(points: impl Iterator<Item = &'a (TimestampMs, Option<f64>)> + Clone
 }
 
 /// Chart of one or two named series, with their latest values.
-pub(crate) fn chart(title: &str, series: &[(&str, &Points)], show: fn(f64) -> String) -> Markup {
+pub(crate) fn chart(title: &str, series: &[(&str, &Points)], show: fn(f64) -> String) -> Html {
     let (end_ms, span_ms, top) = axes(series.iter().flat_map(|(_, points)| points.iter()));
     let has_lines = series.iter().any(|(_, points)| points.len() > 1);
 
@@ -92,7 +92,7 @@ pub(crate) fn chart(title: &str, series: &[(&str, &Points)], show: fn(f64) -> St
 }
 
 /// Small chart without axes, for a row of a table.
-pub(crate) fn sparkline(points: &Points) -> Markup {
+pub(crate) fn sparkline(points: &Points) -> Html {
     let points = &points[points.len().saturating_sub(SPARKLINE_POINTS)..];
     let (end_ms, span_ms, top) = axes(points.iter());
     html! {

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use klamm_base::types::TimestampMs;
 use klamm_base::types::datetime::{format, format_iso};
@@ -76,12 +76,12 @@ pub(crate) fn duration(ms: i64) -> String {
 }
 
 /// A time in UTC. The script changes it to the browser's time zone.
-pub(crate) fn time(at_ms: TimestampMs) -> Markup {
+pub(crate) fn time(at_ms: TimestampMs) -> Html {
     let iso = format_iso(at_ms);
     html! { time datetime=(iso) title=(iso) data-local { (format(at_ms, "%Y-%m-%d %H:%M:%S%.3f UTC")) } }
 }
 
-pub(crate) fn ago(at_ms: TimestampMs, now_ms: TimestampMs) -> Markup {
+pub(crate) fn ago(at_ms: TimestampMs, now_ms: TimestampMs) -> Html {
     let iso = format_iso(at_ms);
     let age_ms = now_ms.saturating_sub(at_ms);
     html! { time datetime=(iso) title=(iso) { @if age_ms < 2_000 { "just now" } @else { (duration(age_ms)) " ago" } } }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::sync::LazyLock;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use regex::Regex;
 
 /// Deeper levels are not indented further, which bounds the growth of the text.
@@ -57,7 +57,7 @@ pub(crate) fn indented(json: &str) -> String {
     spaced(json).iter().flat_map(|(space, token)| [space.as_str(), token]).collect()
 }
 
-pub(crate) fn highlighted(json: &str) -> Markup {
+pub(crate) fn highlighted(json: &str) -> Html {
     let tokens = spaced(json);
     html! {
         @for (index, (space, token)) in tokens.iter().enumerate() {

@@ -1,6 +1,6 @@
 //! The frame of every page.
 
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 use super::{Tone, callout, prose};
 use crate::assets;
@@ -117,7 +117,7 @@ pub(crate) struct PageFrame<'a> {
     pub(crate) warnings: Vec<String>,
 }
 
-fn sidebar(frame: &PageFrame<'_>) -> Markup {
+fn sidebar(frame: &PageFrame<'_>) -> Html {
     html! {
         aside.sidebar aria-label="Console" {
             a.brand href="/" { img src=(assets::url("icon.svg")) alt="" width="26" height="26"; "klamm" }
@@ -139,7 +139,7 @@ fn sidebar(frame: &PageFrame<'_>) -> Markup {
     }
 }
 
-pub(crate) fn page(frame: &PageFrame<'_>, content: &Markup) -> Markup {
+pub(crate) fn page(frame: &PageFrame<'_>, content: &Html) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -181,7 +181,7 @@ pub(crate) fn page(frame: &PageFrame<'_>, content: &Markup) -> Markup {
     }
 }
 
-pub(crate) fn error(frame: &PageFrame<'_>, message: &str) -> Markup {
+pub(crate) fn error(frame: &PageFrame<'_>, message: &str) -> Html {
     let back = SECTIONS.iter().find(|(section, ..)| *section == frame.section).unwrap_or(&SECTIONS[0]);
     page(
         frame,

@@ -6,7 +6,7 @@ pub(crate) mod json;
 pub(crate) mod layout;
 pub(crate) mod sort;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use crate::error::Result;
@@ -42,16 +42,16 @@ impl Tone {
     }
 }
 
-pub(crate) fn badge(tone: Tone, text: &str) -> Markup {
+pub(crate) fn badge(tone: Tone, text: &str) -> Html {
     html! { span class={ "badge " (tone.class()) } { (text) } }
 }
 
-pub(crate) fn callout(tone: Tone, title: &str, body: &Markup) -> Markup {
+pub(crate) fn callout(tone: Tone, title: &str, body: &Html) -> Html {
     html! { div class={ "callout " (tone.class()) } { strong { (title) } div { (body) } } }
 }
 
 /// Text in which backticks enclose code.
-pub(crate) fn prose(text: &str) -> Markup {
+pub(crate) fn prose(text: &str) -> Html {
     html! {
         @for (index, part) in text.split('`').enumerate() {
             @if index % 2 == 1 { code { (part) } } @else { (part) }
@@ -60,7 +60,7 @@ pub(crate) fn prose(text: &str) -> Markup {
 }
 
 /// A cause with its fix.
-pub(crate) fn explanation(cause: &str, fix: &str) -> Markup {
+pub(crate) fn explanation(cause: &str, fix: &str) -> Html {
     html! {
         p { (prose(cause)) }
         @if !fix.is_empty() { p.fix { b { "Fix: " } (prose(fix)) } }
@@ -68,7 +68,7 @@ pub(crate) fn explanation(cause: &str, fix: &str) -> Markup {
 }
 
 /// Title of a page below its parents, each a path and a label, with its actions.
-pub(crate) fn heading(parents: &[(&str, &str)], title: &str, actions: &Markup) -> Markup {
+pub(crate) fn heading(parents: &[(&str, &str)], title: &str, actions: &Html) -> Html {
     html! {
         div.heading {
             div {
@@ -82,7 +82,7 @@ pub(crate) fn heading(parents: &[(&str, &str)], title: &str, actions: &Markup) -
     }
 }
 
-pub(crate) fn tabs(current: &str, tabs: &[(String, &str)]) -> Markup {
+pub(crate) fn tabs(current: &str, tabs: &[(String, &str)]) -> Html {
     html! {
         nav.tabs aria-label="Views" {
             @for (path, label) in tabs {
@@ -92,39 +92,40 @@ pub(crate) fn tabs(current: &str, tabs: &[(String, &str)]) -> Markup {
     }
 }
 
-pub(crate) fn card(title: &str, body: &Markup) -> Markup {
+pub(crate) fn card(title: &str, body: &Html) -> Html {
     html! { section.card { h2 { (title) } (body) } }
 }
 
-pub(crate) fn empty(title: &str, text: &str) -> Markup {
+pub(crate) fn empty(title: &str, text: &str) -> Html {
     html! { div.empty { p.title { (title) } p { (prose(text)) } } }
 }
 
-pub(crate) fn stats(items: &[(&str, Markup)]) -> Markup {
+pub(crate) fn stats(items: &[(&str, Html)]) -> Html {
     html! { dl.stats { @for (label, value) in items { div { dt { (label) } dd { (value) } } } } }
 }
 
 /// A [`grid`] whose rows become blocks on a narrow screen, with a label before each cell but the first. Each row must
 /// have all its cells.
-pub(crate) fn table(caption: &str, columns: &[&str], rows: &Markup) -> Markup {
+pub(crate) fn table(caption: &str, columns: &[&str], rows: &Html) -> Html {
     sorted_table(caption, columns, None, rows)
 }
 
 /// A [`table`] whose heads may change the order.
-pub(crate) fn sorted_table(caption: &str, columns: &[&str], sort: Option<Sort<'_>>, rows: &Markup) -> Markup {
+pub(crate) fn sorted_table(caption: &str, columns: &[&str], sort: Option<Sort<'_>>, rows: &Html) -> Html {
+    let rows = rows.clone().into_string();
     // Text is escaped, so this finds only cells.
-    let mut cells = rows.0.split("<td");
+    let mut cells = rows.split("<td");
     let mut labeled = cells.next().unwrap_or_default().to_owned();
     for (cell, (index, column)) in cells.zip(columns.iter().enumerate().cycle()) {
-        let label = html! { (column.trim_start_matches('#')) }.0;
+        let label = html! { (column.trim_start_matches('#')) }.into_string();
         labeled +=
             &if index == 0 { format!("<td{cell}") } else { format!("<td data-label=\"{label}\"{cell}") };
     }
-    html! { div.stacking { (grid(caption, columns, sort, &maud::PreEscaped(labeled))) } }
+    html! { div.stacking { (grid(caption, columns, sort, &Html::from_already_escaped(labeled))) } }
 }
 
 /// A table that scrolls if it is too wide. A column whose name starts with `#` has numbers.
-pub(crate) fn grid(caption: &str, columns: &[&str], sort: Option<Sort<'_>>, rows: &Markup) -> Markup {
+pub(crate) fn grid(caption: &str, columns: &[&str], sort: Option<Sort<'_>>, rows: &Html) -> Html {
     html! {
         div.scroll tabindex="0" role="group" aria-label=(caption) {
             table {
@@ -146,12 +147,12 @@ pub(crate) fn grid(caption: &str, columns: &[&str], sort: Option<Sort<'_>>, rows
 }
 
 /// Text with a button that copies it.
-pub(crate) fn snippet(label: &str, text: &str) -> Markup {
+pub(crate) fn snippet(label: &str, text: &str) -> Html {
     copyable(label, &html! { pre { (text) } })
 }
 
 /// One element with a button that copies its text.
-pub(crate) fn copyable(label: &str, element: &Markup) -> Markup {
+pub(crate) fn copyable(label: &str, element: &Html) -> Html {
     html! {
         div.snippet {
             (element)
@@ -161,7 +162,7 @@ pub(crate) fn copyable(label: &str, element: &Markup) -> Markup {
 }
 
 /// Part of the page that refreshes itself. Forms must stay outside, as they would lose their input.
-pub(crate) fn live(visit: &Visit, content: &Markup) -> Markup {
+pub(crate) fn live(visit: &Visit, content: &Html) -> Html {
     html! {
         div #live hx-get=(visit.url(&[])) hx-trigger="every 3s" hx-select="#live" hx-select-oob="#warnings,#summary"
             hx-swap="outerMorph ignoreTitle:true" hx-sync="this:drop" { (content) }
@@ -169,7 +170,7 @@ pub(crate) fn live(visit: &Visit, content: &Markup) -> Markup {
 }
 
 /// A list that refreshes itself, unless each refresh would measure too many rows.
-pub(crate) fn live_list(visit: &Visit, measured_rows: usize, content: &Markup) -> Markup {
+pub(crate) fn live_list(visit: &Visit, measured_rows: usize, content: &Html) -> Html {
     if measured_rows <= MEASURED_ROWS_MAX {
         return live(visit, content);
     }
@@ -177,7 +178,7 @@ pub(crate) fn live_list(visit: &Visit, measured_rows: usize, content: &Markup) -
 }
 
 /// Form with a field that filters a list, and more controls.
-pub(crate) fn filter(visit: &Visit, label: &str, more: &Markup) -> Markup {
+pub(crate) fn filter(visit: &Visit, label: &str, more: &Html) -> Html {
     html! {
         form.toolbar action=(visit.path) {
             input type="search" name="q" value=(visit.form.text("q")) aria-label=(label) placeholder=(label);
@@ -195,18 +196,18 @@ pub(crate) fn passes_filter(visit: &Visit, texts: &[&str]) -> bool {
 }
 
 /// A text field that keeps the value of the form.
-pub(crate) fn field(form: &FormData, name: &str, label: &str, placeholder: &str) -> Markup {
+pub(crate) fn field(form: &FormData, name: &str, label: &str, placeholder: &str) -> Html {
     html! {
         label { (label) input name=(name) value=(form.text(name)) placeholder=(placeholder) autocomplete="off"; }
     }
 }
 
-pub(crate) fn hidden(name: &str, value: &str) -> Markup {
+pub(crate) fn hidden(name: &str, value: &str) -> Html {
     html! { input type="hidden" name=(name) value=(value); }
 }
 
 /// A choice among values with their labels, which keeps the value of the form.
-pub(crate) fn select(form: &FormData, name: &str, label: &str, options: &[(&str, &str)]) -> Markup {
+pub(crate) fn select(form: &FormData, name: &str, label: &str, options: &[(&str, &str)]) -> Html {
     html! {
         label {
             (label)
@@ -218,15 +219,15 @@ pub(crate) fn select(form: &FormData, name: &str, label: &str, options: &[(&str,
 }
 
 /// Why an action failed, above its form.
-pub(crate) fn failure(message: Option<&str>) -> Markup {
+pub(crate) fn failure(message: Option<&str>) -> Html {
     html! { @if let Some(message) = message { div role="alert" { (callout(Tone::Bad, "That did not work", &html! { (message) })) } } }
 }
 
-pub(crate) fn topic_link(topic: &str) -> Markup {
+pub(crate) fn topic_link(topic: &str) -> Html {
     html! { a href=(topic_path(topic)) { (topic) } }
 }
 
-pub(crate) fn group_link(group: &str) -> Markup {
+pub(crate) fn group_link(group: &str) -> Html {
     html! { a href=(group_path(group)) { @if group.is_empty() { i { "(empty name)" } } @else { (format::clipped(group, 150)) } } }
 }
 
@@ -257,7 +258,7 @@ impl Paging {
         Ok(Self { page, pages: total.div_ceil(PAGE_ROWS).max(1), total })
     }
 
-    pub(crate) fn links(self, visit: &Visit) -> Markup {
+    pub(crate) fn links(self, visit: &Visit) -> Html {
         let url = |page: usize| visit.url(&[("page", &page.to_string())]);
         html! {
             @if self.pages > 1 || self.page > 1 {

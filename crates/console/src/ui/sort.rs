@@ -1,6 +1,6 @@
 //! The order of a list, which a click on a column changes.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::error::{Error, Result};
 use crate::visit::Visit;
@@ -50,7 +50,7 @@ impl<'a> Sort<'a> {
     }
 
     /// The head of a column that has an order. The first click puts the largest numbers first.
-    pub(super) fn head(self, index: usize, label: &str, has_numbers: bool) -> Option<Markup> {
+    pub(super) fn head(self, index: usize, label: &str, has_numbers: bool) -> Option<Html> {
         let key = *self.keys.get(index).filter(|key| !key.is_empty())?;
         let order = (key == self.key).then_some(if self.is_descending { "descending" } else { "ascending" });
         let descends = if order.is_some() { !self.is_descending } else { has_numbers };

@@ -44,7 +44,7 @@ async fn a_damaged_extent_returns_an_error_and_others_stay_readable() {
 async fn a_flipped_byte_affects_only_its_own_batches() {
     let mut world = World::new();
     let partition = world.partition();
-    for mark in [b'a', b'b', b'c'] {
+    for mark in *b"abc" {
         let batch = BatchBuilder::new().record(NOW_MS, None, Some(&[mark; 5_000])).build();
         append(&partition, batch).await;
     }

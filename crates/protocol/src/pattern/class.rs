@@ -184,7 +184,7 @@ fn range(first: u32, last: u32) -> ClassUnicode {
 
 fn pairs(ranges: &[u8]) -> ClassUnicode {
     ClassUnicode::new(
-        ranges.chunks_exact(2).map(|pair| ClassUnicodeRange::new(pair[0].into(), pair[1].into())),
+        ranges.as_chunks().0.iter().map(|&[first, last]| ClassUnicodeRange::new(first.into(), last.into())),
     )
 }
 

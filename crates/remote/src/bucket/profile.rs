@@ -138,7 +138,7 @@ impl Profile {
     /// Returns its access keys; `None` if it names no credentials.
     fn keys(&self, section: &Section) -> Result<Option<AwsCredential>, String> {
         // The SDKs prefer the first three to access keys, so those may belong to another identity.
-        let process = Some("credential_process").filter(|_| !section.contains_key(KEY_ID));
+        let process = (!section.contains_key(KEY_ID)).then_some("credential_process");
         let mut unsupported = ["role_arn", "sso_session", "sso_start_url"].into_iter().chain(process);
         if let Some(key) = unsupported.find(|key| section.contains_key(*key)) {
             return Err(format!(

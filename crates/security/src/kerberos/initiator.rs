@@ -302,7 +302,7 @@ impl PendingServiceLogin {
     pub fn finish(self, response: &[u8]) -> Result<KerberosSession, &'static str> {
         const UNPROVEN: &str = "the other side did not prove that it is the service of the ticket";
         let response = KrbMessage::<ApRep>::decode_application_krb_message(response).map_err(|_| UNPROVEN)?.0;
-        let part = Some(&response.krb_msg.0.enc_part.0).filter(|_| response.krb5_token_id == AP_REP_TOKEN_ID);
+        let part = (response.krb5_token_id == AP_REP_TOKEN_ID).then_some(&response.krb_msg.0.enc_part.0);
         let proof =
             part.and_then(|part| decrypted::<EncApRepPart>([&self.ticket.key], usage::ACCEPTANCE, part));
         let chosen =

@@ -165,9 +165,9 @@ fn construct(call: &Context<'_>, types: &TypeCache) -> Result<Value> {
     let json = if let SqlType::Array(element_type) = &*sql_type {
         nested::array_json(&values, element_type)
     } else if let SqlType::Map { key, value } = &*sql_type {
-        let pairs = values.chunks_exact(2);
+        let pairs = values.as_chunks().0.iter();
         let entries: Vec<_> =
-            pairs.map(|pair| MapEntry { key: pair[0].clone(), value: pair[1].clone() }).collect();
+            pairs.map(|[key, value]| MapEntry { key: key.clone(), value: value.clone() }).collect();
         nested::map_json(&entries, key, value)
     } else if let SqlType::Struct(members) = &*sql_type {
         nested::struct_json(&values, members)

@@ -71,8 +71,10 @@ fn report_sanity(file: &Path, is_sane: bool, output: Output<'_>) -> Result<(), F
 pub(super) fn offsets(file: &Path, mode: IndexDumpMode, output: Output<'_>) -> Result<(), Failure> {
     let base = base_offset(file)?;
     let bytes = read(file, OFFSET_ENTRY_BYTES)?;
-    let entries =
-        used(bytes.chunks_exact(OFFSET_ENTRY_BYTES).map(|mut entry| (entry.get_i32(), entry.get_u32())));
+    let entries = used(bytes.as_chunks::<OFFSET_ENTRY_BYTES>().0.iter().map(|entry| {
+        let mut entry = entry.as_slice();
+        (entry.get_i32(), entry.get_u32())
+    }));
     let Some((last, _)) = entries.last() else {
         return Ok(writeln!(output, "{} is empty.", file.display())?);
     };
@@ -102,7 +104,8 @@ pub(super) fn offsets(file: &Path, mode: IndexDumpMode, output: Output<'_>) -> R
 pub(super) fn times(file: &Path, mode: IndexDumpMode, output: Output<'_>) -> Result<(), Failure> {
     let base = base_offset(file)?;
     let bytes = read(file, TIME_ENTRY_BYTES)?;
-    let entries = used(bytes.chunks_exact(TIME_ENTRY_BYTES).map(|mut entry| {
+    let entries = used(bytes.as_chunks::<TIME_ENTRY_BYTES>().0.iter().map(|entry| {
+        let mut entry = entry.as_slice();
         let time_ms = entry.get_i64();
         (entry.get_i32(), time_ms)
     }));
@@ -143,7 +146,8 @@ pub(super) fn times(file: &Path, mode: IndexDumpMode, output: Output<'_>) -> Res
 }
 
 pub(super) fn transactions(file: &Path, output: Output<'_>) -> Result<(), Failure> {
-    for mut entry in read(file, TRANSACTION_ENTRY_BYTES)?.chunks_exact(TRANSACTION_ENTRY_BYTES) {
+    for entry in read(file, TRANSACTION_ENTRY_BYTES)?.as_chunks::<TRANSACTION_ENTRY_BYTES>().0 {
+        let mut entry = entry.as_slice();
         let version = entry.get_i16();
         let producer = entry.get_i64();
         let first = entry.get_i64();

@@ -91,7 +91,7 @@ impl Limit {
     /// Reserves bytes of the size limit. Returns false if the load is to end.
     pub fn take(&self, bytes: u64) -> bool {
         let left = |left: u64| (left > 0).then(|| left.saturating_sub(bytes));
-        !self.is_over() && self.bytes_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, left).is_ok()
+        !self.is_over() && self.bytes_left.try_update(Ordering::Relaxed, Ordering::Relaxed, left).is_ok()
     }
 
     /// True if the load is to end.

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use serde_json::json;
 
@@ -113,7 +113,7 @@ async fn load_enforced(visit: &Visit) -> Result<Vec<AclRow>> {
     })
 }
 
-fn table(acls: &[AclRow], is_writable: bool) -> Markup {
+fn table(acls: &[AclRow], is_writable: bool) -> Html {
     let rows = html! {
         @for acl in acls {
             tr {

@@ -7,7 +7,7 @@ pub(crate) mod settings;
 use std::collections::BTreeMap;
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use crate::error::Result;
@@ -21,7 +21,7 @@ use klamm_security::acl::{CLUSTER, Operation, ResourceType};
 
 const THE_CLUSTER: (ResourceType, &str) = (ResourceType::Cluster, CLUSTER);
 
-fn frame(tab: &str) -> Markup {
+fn frame(tab: &str) -> Html {
     let tabs = [("", "Nodes"), ("/transactions", "Transactions"), ("/acls", "ACLs"), ("/quotas", "Quotas")];
     html! { (ui::heading(&[], "Cluster", &html! {})) (ui::tabs(tab, &tabs.map(|(path, label)| (format!("/cluster{path}"), label)))) }
 }
@@ -31,7 +31,7 @@ fn list<T: Serialize>(
     visit: &Visit,
     tab: &str,
     mut items: Vec<T>,
-    render: impl FnOnce(&[T], Paging) -> Markup,
+    render: impl FnOnce(&[T], Paging) -> Html,
 ) -> Result<Response> {
     let paging = Paging::cut(visit, &mut items)?;
     let mut data = to_json(&paging);

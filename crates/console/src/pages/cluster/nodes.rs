@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::response::Response;
 use kafka_protocol::messages::describe_quorum_response::ReplicaState;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::frame;
@@ -171,7 +171,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Response> {
     ))
 }
 
-fn node_table(visit: &Visit, nodes: &[NodeRow]) -> Markup {
+fn node_table(visit: &Visit, nodes: &[NodeRow]) -> Html {
     let rows = html! {
         @for node @ NodeRow { broker, .. } in nodes {
             tr {
@@ -210,7 +210,7 @@ fn node_table(visit: &Visit, nodes: &[NodeRow]) -> Markup {
     ui::table("Brokers", &["Broker", "Status", "Version", "#Uptime", "#Leaders", "#Replicas", "Disk"], &rows)
 }
 
-fn quorum_table(quorum: &Quorum, now_ms: TimestampMs) -> Markup {
+fn quorum_table(quorum: &Quorum, now_ms: TimestampMs) -> Html {
     let rows = html! {
         @for member in &quorum.members {
             tr {
@@ -232,7 +232,7 @@ fn quorum_table(quorum: &Quorum, now_ms: TimestampMs) -> Markup {
     }
 }
 
-fn render(visit: &Visit, page: &NodesPage) -> Markup {
+fn render(visit: &Visit, page: &NodesPage) -> Html {
     let rows = html! {
         @for Degraded { topic, partition } in &page.degraded {
             tr {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use super::{absent, find};
@@ -137,7 +137,7 @@ pub(crate) async fn offsets(visit: &Visit, id: &str) -> Result<Response> {
 }
 
 /// The forms below a group's page. `topics` are suggestions.
-pub(super) fn cards(visit: &Visit, group: &GroupInfo, topics: &BTreeSet<&str>, has_members: bool) -> Markup {
+pub(super) fn cards(visit: &Visit, group: &GroupInfo, topics: &BTreeSet<&str>, has_members: bool) -> Html {
     if !visit.offers(Operation::Delete, group.resource()) {
         return html! {};
     }

@@ -7,7 +7,7 @@ pub(crate) mod reset;
 use std::collections::{BTreeMap, BTreeSet};
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::groups::{history, lag_points, lag_text, state_badge};
@@ -234,7 +234,7 @@ pub(crate) async fn page(visit: &Visit, id: &str) -> Result<Response> {
     Ok(visit.page(NavSection::Groups, id, &page, || render(visit, id, &page)))
 }
 
-fn members(page: &GroupPage) -> Markup {
+fn members(page: &GroupPage) -> Html {
     let rows = html! {
         @for member in page.members.iter().take(MEMBERS_SHOWN) {
             tr {
@@ -262,7 +262,7 @@ fn records_from(position: &GroupPosition) -> String {
     url(&topic_path(&position.topic), &[("partition", &partition), ("offset", &offset), ("order", "oldest")])
 }
 
-fn offsets(visit: &Visit, page: &GroupPage) -> Markup {
+fn offsets(visit: &Visit, page: &GroupPage) -> Html {
     let rows = html! {
         @for OffsetRow { position, members } in &page.partitions {
             tr {
@@ -296,7 +296,7 @@ fn offsets(visit: &Visit, page: &GroupPage) -> Markup {
     html! { (ui::table("Offsets", &["Topic", "#Partition", committed, "#End offset", "#Lag", "Member", "Host"], &rows)) (page.paging.links(visit)) }
 }
 
-fn timeline(events: &[GroupEvent]) -> Markup {
+fn timeline(events: &[GroupEvent]) -> Html {
     html! {
         @if events.is_empty() {
             (ui::empty("No events", "The coordinator has seen no rebalance of this group since it started."))
@@ -314,7 +314,7 @@ fn timeline(events: &[GroupEvent]) -> Markup {
     }
 }
 
-fn render(visit: &Visit, id: &str, page: &GroupPage) -> Markup {
+fn render(visit: &Visit, id: &str, page: &GroupPage) -> Html {
     let path = group_path(id);
     let offers = |operation| page.group.is_some() && visit.offers(operation, (ResourceType::Group, id));
     let actions = html! {

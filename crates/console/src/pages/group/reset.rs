@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use serde_json::json;
 
@@ -278,7 +278,7 @@ fn render(
     group: &GroupInfo,
     Preview { changes, offsets, seen }: &Preview,
     failure: Option<&str>,
-) -> Markup {
+) -> Html {
     let path = group_path(&group.id);
     let records_moved = |sign: i64| {
         changes.iter().filter_map(|change| change.moved).map(|moved| (moved * sign).max(0)).sum::<i64>()

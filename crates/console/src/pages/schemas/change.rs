@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
@@ -389,7 +389,7 @@ fn offers(visit: &Visit, operation: Operation, subject: &str) -> bool {
     served(visit).is_some() && visit.offers(operation, permission_target(subject))
 }
 
-pub(super) fn new_version_link(visit: &Visit, subject: &str) -> Markup {
+pub(super) fn new_version_link(visit: &Visit, subject: &str) -> Html {
     html! {
         @if offers(visit, Operation::Write, subject) {
             a.button.primary href=(url("/new-schema", &[("subject", subject)])) { "New version" }
@@ -397,7 +397,7 @@ pub(super) fn new_version_link(visit: &Visit, subject: &str) -> Markup {
     }
 }
 
-pub(super) fn compatibility_card(visit: &Visit, subject: &str, present: Option<&str>) -> Markup {
+pub(super) fn compatibility_card(visit: &Visit, subject: &str, present: Option<&str>) -> Html {
     if !offers(visit, Operation::AlterConfigs, subject) {
         return html! {};
     }
@@ -420,7 +420,7 @@ pub(super) fn compatibility_card(visit: &Visit, subject: &str, present: Option<&
     ui::card(if subject.is_empty() { "Default compatibility" } else { "Compatibility" }, &form)
 }
 
-pub(super) fn deletion_card(visit: &Visit, subject: &str, version: i32) -> Markup {
+pub(super) fn deletion_card(visit: &Visit, subject: &str, version: i32) -> Html {
     if !offers(visit, Operation::Delete, subject) {
         return html! {};
     }
@@ -439,7 +439,7 @@ pub(super) fn deletion_card(visit: &Visit, subject: &str, version: i32) -> Marku
 }
 
 /// The form that leads to the permanent deletion of a soft-deleted subject or version.
-fn purge_form(subject: &str, version: Option<i32>) -> Markup {
+fn purge_form(subject: &str, version: Option<i32>) -> Html {
     let what = version.map_or_else(|| clipped(subject, 300), |number| format!("version {number}"));
     html! {
         form method="post" action={ (subject_path(subject)) "/delete" } {
@@ -451,7 +451,7 @@ fn purge_form(subject: &str, version: Option<i32>) -> Markup {
     }
 }
 
-fn purge_card(title: &str, forms: &[Markup]) -> Markup {
+fn purge_card(title: &str, forms: &[Html]) -> Html {
     if forms.is_empty() {
         return html! {};
     }
@@ -465,7 +465,7 @@ fn purge_card(title: &str, forms: &[Markup]) -> Markup {
     ui::card(title, &body)
 }
 
-pub(super) async fn deleted_subjects_card(visit: &Visit) -> Markup {
+pub(super) async fn deleted_subjects_card(visit: &Visit) -> Html {
     let Some(registry) = built_in(visit).filter(|_| !visit.wants_json) else { return html! {} };
     let deleted = visit.or_warn("the soft-deleted subjects", subjects_of(&registry, true).await);
 
@@ -478,7 +478,7 @@ pub(super) async fn deleted_subjects_card(visit: &Visit) -> Markup {
     purge_card("Soft-deleted subjects", &forms)
 }
 
-pub(super) async fn deleted_versions_card(visit: &Visit, subject: &str, live: &[i32]) -> Markup {
+pub(super) async fn deleted_versions_card(visit: &Visit, subject: &str, live: &[i32]) -> Html {
     let is_offered = !visit.wants_json && offers(visit, Operation::Delete, subject);
     let Some(registry) = built_in(visit).filter(|_| is_offered) else { return html! {} };
     let deleted =

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::response::Response;
 use futures_util::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::{Deserialize, Serialize};
 use similar::{ChangeTag, TextDiff};
 
@@ -294,7 +294,7 @@ fn diff(old: &str, new: &str) -> Vec<String> {
     lines
 }
 
-fn diff_markup(diff: &[String]) -> Markup {
+fn diff_markup(diff: &[String]) -> Html {
     html! {
         pre.code.diff {
             @for line in diff.iter().take(DIFF_LINES_MAX).map(|line| clipped(line, 300)) {
@@ -339,7 +339,7 @@ pub(crate) async fn subject(visit: &Visit, subject: &str) -> Result<Response> {
     Ok(visit.page(NavSection::Schemas, subject, &page, || html! { (render(visit, &page)) (deleted) }))
 }
 
-fn render(visit: &Visit, page: &SubjectPage) -> Markup {
+fn render(visit: &Visit, page: &SubjectPage) -> Html {
     let SubjectPage { subject, versions, shown, diff, .. } = page;
     let choice = |name: &str, label: &str, selected: Option<i32>| {
         html! {

@@ -1,7 +1,7 @@
 //! Deletes a topic, all of its records, or those of one partition.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use super::settings::{conclude, target};
@@ -171,7 +171,7 @@ pub(crate) async fn records_of_partition(visit: &Visit, name: &str) -> Result<Re
     }
 }
 
-pub(super) fn topic_cards(topic: &TopicDetails) -> Markup {
+pub(super) fn topic_cards(topic: &TopicDetails) -> Html {
     let actions = [
         ("empty", "Empty topic", "Deletes all records. Settings and committed offsets stay."),
         ("delete", "Delete topic", "Deletes the topic, with its records and committed offsets."),
@@ -189,7 +189,7 @@ pub(super) fn topic_cards(topic: &TopicDetails) -> Markup {
     }
 }
 
-pub(super) fn partition_card(visit: &Visit, topic: &TopicDetails) -> Markup {
+pub(super) fn partition_card(visit: &Visit, topic: &TopicDetails) -> Html {
     if topic.is_internal || !visit.offers(Operation::Delete, topic.resource()) {
         return html! {};
     }

@@ -9,7 +9,7 @@ pub(crate) mod records;
 pub(crate) mod settings;
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::groups::{self as group_list, GroupRow};
@@ -67,7 +67,7 @@ fn query(visit: &Visit, topic: &TopicDetails) -> String {
     format!("select * from \"{}\"{} limit 100", topic.name, clauses.concat())
 }
 
-fn frame(visit: &Visit, topic: &TopicDetails, tab: &str) -> Markup {
+fn frame(visit: &Visit, topic: &TopicDetails, tab: &str) -> Html {
     let path = topic_path(&topic.name);
     let summary = topic.summary();
     let may_read = visit.session.may(Operation::Read, topic.resource());
@@ -97,7 +97,7 @@ fn frame(visit: &Visit, topic: &TopicDetails, tab: &str) -> Markup {
     }
 }
 
-fn stats(summary: &TopicOverview) -> Markup {
+fn stats(summary: &TopicOverview) -> Html {
     ui::stats(&[
         ("Status", super::topics::status(summary)),
         ("Partitions", html! { (number(summary.partitions)) }),
@@ -107,7 +107,7 @@ fn stats(summary: &TopicOverview) -> Markup {
     ])
 }
 
-pub(super) fn replication_status(partition: &PartitionDetails) -> Markup {
+pub(super) fn replication_status(partition: &PartitionDetails) -> Html {
     let behind = partition.replicas.iter().filter(|id| !partition.isr.contains(id));
     match partition.leader {
         None => ui::badge(Tone::Bad, "No leader"),

@@ -1,6 +1,6 @@
 //! The key, value and headers of a record, in a row of a list and in full.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::form::{topic_path, url};
 use crate::records::encoding::{Encoding, EncodingChoice, PARAMETERS};
@@ -15,7 +15,7 @@ use klamm_registry_client::{part_name, topic_subject};
 /// Characters of a key or value in a list.
 const PREVIEW_MAX: usize = 200;
 
-pub(super) fn outcome_badge(outcome: Option<TransactionOutcome>, shows_committed: bool) -> Markup {
+pub(super) fn outcome_badge(outcome: Option<TransactionOutcome>, shows_committed: bool) -> Html {
     html! {
         @match outcome {
             Some(TransactionOutcome::Aborted) => { " " (ui::badge(Tone::Bad, "Aborted")) }
@@ -26,7 +26,7 @@ pub(super) fn outcome_badge(outcome: Option<TransactionOutcome>, shows_committed
     }
 }
 
-fn encoding_badge(field: &RecordField) -> Markup {
+fn encoding_badge(field: &RecordField) -> Html {
     html! {
         @if field.payload.is_some() {
             span.badge.info { "Connect" }
@@ -54,7 +54,7 @@ impl RecordsView<'_> {
         url(&(topic_path(self.topic) + below), &[parameters, &kept].concat())
     }
 
-    pub(super) fn deserializers(self) -> Markup {
+    pub(super) fn deserializers(self) -> Html {
         html! {
             @for (name, label) in PARAMETERS.into_iter().zip(["Key deserializer", "Value deserializer"]) {
                 (ui::select(&self.visit.form, name, label, &EncodingChoice::READ.options()))
@@ -62,7 +62,7 @@ impl RecordsView<'_> {
         }
     }
 
-    fn badges(self, field: &RecordField, part: RecordPart) -> Markup {
+    fn badges(self, field: &RecordField, part: RecordPart) -> Html {
         html! {
             @if let Some(id) = &field.schema_id {
                 @let subject = topic_subject(self.topic, part);
@@ -74,7 +74,7 @@ impl RecordsView<'_> {
     }
 
     /// The start of a key or value, in one line.
-    pub(super) fn preview(self, field: &RecordField, part: RecordPart) -> Markup {
+    pub(super) fn preview(self, field: &RecordField, part: RecordPart) -> Html {
         let Excerpt { text, is_truncated } = field.brief();
         let text = if field.is_json(part) { json::compact(&text) } else { text };
         let start = clipped(&text, PREVIEW_MAX);
@@ -84,11 +84,11 @@ impl RecordsView<'_> {
         html! { (self.badges(field, part)) code { (pieces) @if is_truncated && start == text { "…" } } }
     }
 
-    fn rest(self, what: &str) -> Markup {
+    fn rest(self, what: &str) -> Html {
         html! { p.muted { (what) " " a href=(self.visit.url(&[("whole", "true")])) { "Show the whole record" } } }
     }
 
-    fn text(self, label: &str, Excerpt { text, is_truncated }: &Excerpt, is_json: bool) -> Markup {
+    fn text(self, label: &str, Excerpt { text, is_truncated }: &Excerpt, is_json: bool) -> Html {
         let element = html! {
             // Highlighting multiplies the size.
             @if is_json && text.len() <= RowDetail::PAGE.value_bytes {
@@ -103,7 +103,7 @@ impl RecordsView<'_> {
         }
     }
 
-    pub(super) fn parts(self, row: &RecordRow) -> Markup {
+    pub(super) fn parts(self, row: &RecordRow) -> Html {
         html! {
             dl.parts {
                 @for (title, part, field) in [("Key", RecordPart::Key, &row.key), ("Value", RecordPart::Value, &row.value)] {

@@ -1,7 +1,7 @@
 //! `/topics/NAME/PARTITION/OFFSET`: one record.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::parts::{RecordsView, outcome_badge};
@@ -137,7 +137,7 @@ fn render(
     title: &str,
     topic: &TopicDetails,
     RecordPage { row, batch, .. }: &RecordPage,
-) -> Markup {
+) -> Html {
     let path = topic_path(&topic.name);
     let view = RecordsView { visit, topic: &topic.name };
     let partition = row.partition.to_string();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use serde_json::json;
 
@@ -324,7 +324,7 @@ async fn tail(
     Ok(())
 }
 
-fn form(view: RecordsView<'_>, has_open_end: bool, is_live: bool) -> Markup {
+fn form(view: RecordsView<'_>, has_open_end: bool, is_live: bool) -> Html {
     let form = &view.visit.form;
     let path = topic_path(view.topic);
     let more = [
@@ -402,7 +402,7 @@ fn searched_text(results: &Results) -> (String, i64, i64) {
     )
 }
 
-fn status(results: &Results, state: SearchState) -> Markup {
+fn status(results: &Results, state: SearchState) -> Html {
     let (text, searched, total) = searched_text(results);
 
     html! {
@@ -431,7 +431,7 @@ fn status(results: &Results, state: SearchState) -> Markup {
     }
 }
 
-fn render(view: RecordsView<'_>, results: &Results, state: SearchState) -> Markup {
+fn render(view: RecordsView<'_>, results: &Results, state: SearchState) -> Html {
     let rows = html! {
         @for row in &results.records {
             tr id={ "r" (row.partition) "-" (row.offset) } {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use serde_json::json;
 
@@ -215,7 +215,7 @@ pub(crate) async fn add_partitions(visit: &Visit, name: &str) -> Result<Response
     conclude(visit, name, request_partitions(visit, name).await).await
 }
 
-fn partitions_card(topic: &TopicDetails) -> Markup {
+fn partitions_card(topic: &TopicDetails) -> Html {
     let form = html! {
         form.body method="post" action={ (topic_path(&topic.name)) "/partitions" } {
             p.muted { "The topic has " (count(topic.partitions.len(), "partition")) "." }
@@ -234,7 +234,7 @@ fn render(
     topic: &TopicDetails,
     settings: Option<&[SettingRow]>,
     failure: Option<&str>,
-) -> Markup {
+) -> Html {
     let path = path_of(&topic.name);
     let editor = Editor {
         visit,

@@ -148,8 +148,8 @@ impl SuiteCodec<'_> {
         let mut decoder = RecordDecoder::new(&self.with_only(part, from), registry.clone())?;
         let encoder = RecordEncoder::prepare(&self.with_only(part, to), registry).await?;
 
-        let key = Some(bytes).filter(|_| part == RecordPart::Key);
-        let value = Some(bytes).filter(|_| part == RecordPart::Value);
+        let key = (part == RecordPart::Key).then_some(bytes);
+        let value = (part == RecordPart::Value).then_some(bytes);
         let converted = encoder.encode(&decoder.decode(RawRecord::new(key, value, 0)).await?)?;
         Ok(converted.key.or(converted.value))
     }

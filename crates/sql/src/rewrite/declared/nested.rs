@@ -110,12 +110,12 @@ fn part(value: &Operand, path: &str, part_type: &SqlType) -> Operand {
 fn structure(operands: &[Operand]) -> Result<Operand> {
     let mut members = Vec::new();
     let mut names = BTreeSet::new();
-    for pair in operands.chunks_exact(2) {
-        let name = pair[0].quoted().unwrap_or_default();
+    for [name, value] in operands.as_chunks().0 {
+        let name = name.quoted().unwrap_or_default();
         if !names.insert(name) {
             return refuse(format!("a struct has two members named {}: rename one", spelled(name)));
         }
-        members.push(TypedColumn { name: name.to_owned(), sql_type: pair[1].required_type()?.clone() });
+        members.push(TypedColumn { name: name.to_owned(), sql_type: value.required_type()?.clone() });
     }
     constructed(SqlType::Struct(members), operands.iter().skip(1).step_by(2))
 }
