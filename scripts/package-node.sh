@@ -3,7 +3,7 @@
 . "$(dirname "$0")/package-common.sh"
 . scripts/example.sh
 
-need npm nodejs npm
+command -v npm >/dev/null || fail "npm is missing: install Node.js 26 or newer."
 dependencies() { (cd packages/node && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error >/dev/null); }
 
 build() {
@@ -19,11 +19,15 @@ build() {
   (cd packages/node && npm run --silent build && node pack.mjs "$DIST" "$WORK/notices" "${names[@]}")
 }
 
-locked() { node -p "require('./packages/node/package-lock.json').packages['node_modules/$1'].version.replace(/^/, '$1@')"; }
+# Prints a package with its version in the lock file, where it may be an alias of another package.
+locked() {
+  node -p "const { name, version } = require('./packages/node/package-lock.json').packages['node_modules/$1']
+    '$1@' + (name ? 'npm:' + name + '@' : '') + version"
+}
 
-# Checks a program with the types of the installed package, as an ES module, as CommonJS, and with the resolution of older projects.
+# Checks a program with the types of the installed package, as an ES module and as CommonJS. TypeScript 6 also has the resolution of older projects.
 check_types() {
-  local tsc=(npx tsc --noEmit --strict --target es2022 --types node)
+  local options=(--noEmit --strict --target es2025 --types node)
   tee types.cts types.mts >/dev/null <<'END'
 import { startKafka } from 'klamm'
 import { kafka } from 'klamm/test'
@@ -31,18 +35,19 @@ export const addresses: Promise<string>[] = [startKafka(), kafka()].map(async (o
 // @ts-expect-error: the port is a number
 export const refused = startKafka({ port: 'any' })
 END
-  "${tsc[@]}" --module node16 types.cts types.mts
-  "${tsc[@]}" --module commonjs --moduleResolution node10 types.cts
+  npx tsc "${options[@]}" --module nodenext types.cts types.mts
+  npx tsc6 "${options[@]}" --module commonjs --moduleResolution node10 --ignoreDeprecations 6.0 types.cts
 }
 
 test_package() {
-  local platform packages
+  local platform packages name
   platform="$(node -p 'process.platform + "-" + process.arch')"
-  packages=("$DIST/klamm-$VERSION.tgz" "$DIST/klamm-$platform-$VERSION.tgz" "$(locked kafkajs)" "$(locked typescript)" "$(locked @types/node)")
+  packages=("$DIST/klamm-$VERSION.tgz" "$DIST/klamm-$platform-$VERSION.tgz")
+  for name in kafkajs typescript @typescript/native @types/node; do packages+=("$(locked "$name")"); done
   cp -r packages/node/test "$WORK"
   cd "$WORK"
   echo '{ "private": true, "type": "module" }' >package.json
-  npm install --ignore-scripts --no-audit --no-fund --loglevel=error "${packages[@]}" jest@30.2.0
+  npm install --ignore-scripts --no-audit --no-fund --loglevel=error "${packages[@]}" jest@30.5.2
   ls "node_modules/@klamm/$platform"/{LICENSE,THIRD-PARTY-NOTICES} >/dev/null
   npx klamm --version
   node --test test/*.test.js

@@ -4,12 +4,9 @@ import { accessSync, constants as modes, statSync } from 'node:fs'
 import { constants } from 'node:os'
 import { binary } from './binary.js'
 
-/** Replaces this process by another program. Node has it since 22.15 and 23.11; its types may not. */
-type Execve = (file: string, args: string[], env: NodeJS.ProcessEnv) => never
-
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const
 
-/** Node aborts if `execve` fails, whereas `spawn` searches the PATH and reports an error. */
+/** `execve` needs the path of a program, whereas `spawn` searches the PATH and reports an error. */
 function isExecutablePath(program: string): boolean {
   try {
     accessSync(program, modes.X_OK)
@@ -22,8 +19,7 @@ function isExecutablePath(program: string): boolean {
 function run(): void {
   const program = binary()
   const args = process.argv.slice(2)
-  const { execve } = process as { execve?: Execve }
-  if (execve && isExecutablePath(program)) execve(program, [program, ...args], process.env)
+  if (isExecutablePath(program)) process.execve?.(program, [program, ...args], process.env)
   const child = spawn(program, args, { stdio: 'inherit' })
   for (const signal of SIGNALS) process.on(signal, () => child.kill(signal))
   child.on('error', fail)
