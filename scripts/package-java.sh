@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # package-java.sh build|lint|test|matrix   The jars klamm and klamm-spring; see package-common.sh. Warnings of the compiler are errors.
-#   matrix   runs the tests with each supported Spring Boot, in Maven and Gradle. It needs Gradle 8 or newer, and takes some minutes.
+#   matrix   runs the tests with each supported Spring Boot, in Maven and Gradle. It needs Gradle 9.1 or newer, and takes some minutes.
 . "$(dirname "$0")/package-common.sh"
 . scripts/example.sh
 
-need mvn maven default-jdk-headless
+command -v mvn >/dev/null || fail "mvn is missing: install Maven 3.10 and a JDK of version 25, or newer ones."
 maven() { mvn --batch-mode --quiet --no-transfer-progress "$@"; }
 
-BOOT_VERSIONS="${BOOT_VERSIONS:-3.3.13 3.4.13 3.5.16 4.0.3 4.1.3}"
+BOOT_VERSIONS="${BOOT_VERSIONS:-3.3.13 3.4.13 3.5.16 4.0.10 4.1.3 4.2.0}"
 # A version of its own, so that a klamm in the user's repository stays as it is.
 TEST_VERSION="test-$$"
 
@@ -66,7 +66,7 @@ test_package() {
 
 matrix() {
   local boot project starter
-  command -v gradle >/dev/null || fail "gradle is missing: install version 8 or newer, such as conda-forge's. Debian's is too old."
+  command -v gradle >/dev/null || fail "gradle is missing: install version 9.1 or newer, such as conda-forge's. Debian's is too old."
   install_jars
   for boot in $BOOT_VERSIONS; do
     project="$WORK/$boot" starter=org.springframework.kafka:spring-kafka

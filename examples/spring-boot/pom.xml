@@ -4,13 +4,14 @@
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <version>4.1.3</version>
+    <version>4.2.0</version>
     <relativePath/>
   </parent>
   <groupId>com.example</groupId>
   <artifactId>billing</artifactId>
   <version>1.0</version>
   <properties>
+    <java.version>25</java.version>
     <klamm.version>0.1.0</klamm.version>
   </properties>
   <dependencies>

@@ -6,9 +6,10 @@
   <artifactId>klamm-test</artifactId>
   <version>0</version>
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <!-- Spring Boot 3.3 cannot read class files of Java 24 or newer. -->
+    <maven.compiler.release>21</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <boot.version>3.5.8</boot.version>
+    <boot.version>3.5.16</boot.version>
     <starter.group>org.springframework.kafka</starter.group>
     <starter.name>spring-kafka</starter.name>
     <lint>all,-processing,-classfile</lint>
@@ -61,7 +62,7 @@
     <plugins>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.13.0</version>
+        <version>3.16.0</version>
         <configuration>
           <compilerArgs>
             <arg>-Xlint:${lint}</arg>
@@ -71,7 +72,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.2</version>
+        <version>3.6.1</version>
         <configuration>
           <argLine>-XX:TieredStopAtLevel=1</argLine>
         </configuration>

@@ -192,8 +192,8 @@ public final class Klamm implements AutoCloseable {
          * of values. An unknown key gives a warning on standard error.
          */
         public Builder config(String key, Object value) {
-            Object text = value instanceof Collection
-                ? ((Collection<?>) value).stream().map(String::valueOf).collect(Collectors.joining(",")) : value;
+            Object text = value instanceof Collection<?> values
+                ? values.stream().map(String::valueOf).collect(Collectors.joining(",")) : value;
             return argument("--override", key + "=" + text);
         }
 

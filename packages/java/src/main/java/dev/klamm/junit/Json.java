@@ -31,15 +31,14 @@ final class Json {
 
     /** Writes a Map, List, String, Number, Boolean or null. */
     static String write(Object value) {
-        if (value instanceof Map) {
-            return ((Map<?, ?>) value).entrySet().stream()
+        return switch (value) {
+            case Map<?, ?> fields -> fields.entrySet().stream()
                 .map(field -> write(field.getKey()) + ":" + write(field.getValue()))
                 .collect(Collectors.joining(",", "{", "}"));
-        }
-        if (value instanceof List) {
-            return ((List<?>) value).stream().map(Json::write).collect(Collectors.joining(",", "[", "]"));
-        }
-        return value instanceof String ? quoted((String) value) : String.valueOf(value);
+            case List<?> items -> items.stream().map(Json::write).collect(Collectors.joining(",", "[", "]"));
+            case String string -> quoted(string);
+            case null, default -> String.valueOf(value);
+        };
     }
 
     private static String quoted(String text) {

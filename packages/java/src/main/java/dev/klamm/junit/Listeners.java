@@ -52,10 +52,10 @@ final class Listeners {
     private static void position(AbstractMessageListenerContainer<?, ?> listener, KafkaLab cluster) {
         // The container has no getter for it.
         Object factory = new DirectFieldAccessor(listener).getPropertyValue("consumerFactory");
-        if (!(factory instanceof DefaultKafkaConsumerFactory) || listener.getGroupId() == null) {
+        if (!(factory instanceof DefaultKafkaConsumerFactory<?, ?> consumers) || listener.getGroupId() == null) {
             return;
         }
-        Map<Object, Object> given = new HashMap<>(((DefaultKafkaConsumerFactory<?, ?>) factory).getConfigurationProperties());
+        Map<Object, Object> given = new HashMap<>(consumers.getConfigurationProperties());
         given.putAll(listener.getContainerProperties().getKafkaConsumerProperties());
         if (!given.getOrDefault("auto.offset.reset", "latest").toString().strip().equalsIgnoreCase("latest")) {
             return;

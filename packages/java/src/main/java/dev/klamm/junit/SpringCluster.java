@@ -72,7 +72,7 @@ final class SpringCluster implements ContextCustomizerFactory {
 
         @Override
         public boolean equals(Object other) {
-            return other instanceof Customizer && wishes.equals(((Customizer) other).wishes);
+            return other instanceof Customizer customizer && wishes.equals(customizer.wishes);
         }
 
         @Override

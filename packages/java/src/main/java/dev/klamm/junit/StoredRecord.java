@@ -67,8 +67,8 @@ public final class StoredRecord {
     }
 
     private static byte[] bytes(Object data) {
-        if (data instanceof Map) {
-            return Base64.getDecoder().decode((String) ((Map<?, ?>) data).get("base64"));
+        if (data instanceof Map<?, ?> fields) {
+            return Base64.getDecoder().decode((String) fields.get("base64"));
         }
         return data == null ? null : ((String) data).getBytes(StandardCharsets.UTF_8);
     }

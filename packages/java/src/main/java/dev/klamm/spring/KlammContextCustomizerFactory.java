@@ -42,7 +42,7 @@ final class KlammContextCustomizerFactory implements ContextCustomizerFactory {
 
         @Override
         public boolean equals(Object other) {
-            return other instanceof Customizer && settings.equals(((Customizer) other).settings);
+            return other instanceof Customizer customizer && settings.equals(customizer.settings);
         }
 
         @Override
