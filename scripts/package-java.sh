@@ -78,6 +78,8 @@ matrix() {
       rm "$project/src/test/java/dev/klamm/test/takeover/ZooKeeperTest.java"
     fi
     local options=(-Dboot.version="$boot" -Dstarter.group="${starter%:*}" -Dstarter.name="${starter#*:}")
+    # Their Kafka clients are older than 3.9.1, and so cannot log in with SASL on Java 25.
+    [[ "$boot" != 3.[34].* ]] || options+=(-DexcludedGroups=sasl)
     echo "Spring Boot $boot with Maven"
     maven_test "$project" "${options[@]}" -Dlint=none
     echo "Spring Boot $boot with Gradle"

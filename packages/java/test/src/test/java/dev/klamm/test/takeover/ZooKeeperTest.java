@@ -13,6 +13,7 @@ import java.util.Map;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringSerializer;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -29,6 +30,7 @@ class ZooKeeperTest {
     }
 
     @Test
+    @Tag("sasl")
     void theJaasFileOfTheJvmAndTheAuthorizerOfKafka3Apply(@TempDir Path directory) throws Exception {
         String login = "org.apache.kafka.common.security.plain.PlainLoginModule required username=ann password=\"it's secret\"";
         Path file = Files.writeString(directory.resolve("my jaas.conf"), "KafkaServer { " + login + " user_ann=\"${ann.password}\"; };");
