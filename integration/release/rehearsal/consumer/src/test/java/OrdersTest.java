@@ -15,7 +15,7 @@ class OrdersTest {
     void aRecordComesBack(EmbeddedKafkaBroker broker) throws Exception {
         assertTrue(ProcessHandle.current().children().anyMatch(child -> child.info().command().orElse("").endsWith("/klamm")));
         try (var producer = new KafkaProducer<Integer, String>(KafkaTestUtils.producerProps(broker));
-                var consumer = new KafkaConsumer<Integer, String>(KafkaTestUtils.consumerProps("group", "false", broker))) {
+                var consumer = new KafkaConsumer<Integer, String>(KafkaTestUtils.consumerProps(broker, "group", false))) {
             producer.send(new ProducerRecord<>("orders", "hello")).get();
             broker.consumeFromAnEmbeddedTopic(consumer, "orders");
             assertEquals("hello", KafkaTestUtils.getSingleRecord(consumer, "orders").value());
