@@ -80,6 +80,8 @@ impl Compression {
                     .block_mode(lz4_flex::frame::BlockMode::Independent);
                 let mut encoder = lz4_flex::frame::FrameEncoder::with_frame_info(info, Vec::new());
                 encoder.write_all(records)?;
+                // Otherwise a frame of one block would state its size, unlike those of Kafka.
+                encoder.flush()?;
                 encoder.finish().map_err(io::Error::other)
             }
             Self::Zstd => zstd::stream::encode_all(records, level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL)),
