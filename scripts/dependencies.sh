@@ -14,10 +14,10 @@ cache="${KLAMM_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/klamm}"
 key="$({ rustc -vV; cat Cargo.lock .cargo/*.toml; awk '/^\[/ { on = /^\[profile/ } on' Cargo.toml; } | cksum | cut -d ' ' -f 1)"
 kept="$cache/dependencies-$profile-$key"
 
-# foreign DIRECTORY PART…: prints the entries of these parts that are not of this clone's own packages
+# foreign DIRECTORY: prints the directories build/PACKAGE/HASH that are not of this clone's own packages
 foreign() {
-  (cd "$1" && find "${@:2}" -mindepth 1 -maxdepth 1) |
-    grep -vE '/(lib)?(klamm[a-z_]*|protocol.tests|checks|workspace.hack|integration|bench|it|conformance|mutation|request)-' | sort
+  (cd "$1" && find build -mindepth 2 -maxdepth 2) |
+    grep -vE '^build/(klamm[a-z-]*|protocol-tests|checks|workspace-hack|integration|bench)/' | sort
 }
 
 work=""
@@ -35,11 +35,11 @@ case "$action" in
     fi
     ;;
   save)
-    if [ ! -d "$kept" ] || [ -n "$(comm -23 <(foreign "$built" .fingerprint) <(foreign "$kept" .fingerprint))" ]; then
+    if [ ! -d "$kept" ] || [ -n "$(comm -23 <(foreign "$built") <(foreign "$kept"))" ]; then
       mkdir -p "$cache"
       work="$(mktemp -d "$cache/dependencies.saving.XXXXXX")"
       # The pax format keeps the fractions of the modification times, which cargo compares.
-      foreign "$built" .fingerprint build deps | tar -c --format=pax -f - -C "$built" -T - | tar -x -f - -C "$work"
+      foreign "$built" | tar -c --format=pax -f - -C "$built" -T - | tar -x -f - -C "$work"
       # Also removes the dependencies of earlier versions.
       rm -rf "$cache/dependencies-$profile"-* "$cache"/dependencies-[0-9]*
       chmod 755 "$work"

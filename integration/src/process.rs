@@ -36,7 +36,7 @@ fn is_active(pid: u32) -> bool {
     stat.rsplit_once(") ").is_some_and(|(_, state)| !state.starts_with(['T', 'Z']))
 }
 
-/// Path of the klamm binary under test: `KLAMM_BIN`, or the binary beside the test executables.
+/// Path of the klamm binary under test: `KLAMM_BIN`, or the nearest one in the directories above the test executable.
 ///
 /// # Panics
 /// If there is no such file.
@@ -45,16 +45,12 @@ pub fn binary() -> PathBuf {
     if let Some(path) = std::env::var_os("KLAMM_BIN") {
         return path.into();
     }
-    let path = std::env::current_exe()
-        .ok()
-        .and_then(|exe| Some(exe.parent()?.parent()?.join("klamm")))
-        .expect("a test executable lies two folders deep");
-    assert!(
-        path.exists(),
-        "no klamm binary at {}: run `cargo build` first, or set KLAMM_BIN",
-        path.display()
-    );
-    path
+
+    let executable = std::env::current_exe().expect("the path of the test executable");
+    let found = executable.ancestors().map(|directory| directory.join("klamm")).find(|path| path.is_file());
+    found.unwrap_or_else(|| {
+        panic!("no klamm binary above {}: run `cargo build` first, or set KLAMM_BIN", executable.display())
+    })
 }
 
 /// Calls `ask` until it returns a value.

@@ -69,5 +69,8 @@ class Build:
         for message in self.messages:
             yield from (f"-L{path}" for path in message.get("linked_paths", []))
             for file in map(Path, message.get("filenames", [])):
-                if file.match("deps/libklamm-*.rlib"):
-                    yield from (f"--extern=klamm={file}", f"-Ldependency={file.parent}")
+                # Cargo gives each crate a directory of its own.
+                if file.suffix in (".rlib", ".so", ".dylib"):
+                    yield f"-Ldependency={file.parent}"
+                if file.match("libklamm-*.rlib") or file.match("libklamm-*.rmeta"):
+                    yield f"--extern=klamm={file}"
