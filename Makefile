@@ -419,7 +419,7 @@ test-compose: $(if $(KLAMM_BIN),,dist/klamm) ## The Compose files of examples/, 
 	scripts/package-image.sh examples
 
 .PHONY: test-spring
-test-spring: $(if $(KLAMM_BIN),,dist/klamm) ## The jars with Spring Boot 3.3 to 4, in Maven and in Gradle 8 or newer. BOOT_VERSIONS="3.5.16"
+test-spring: $(if $(KLAMM_BIN),,dist/klamm) ## The jars with Spring Boot 3.3 to 4, in Maven and in Gradle 9.1 or newer. BOOT_VERSIONS="3.5.16"
 	scripts/package-java.sh build
 	scripts/package-java.sh matrix
 

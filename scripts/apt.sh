@@ -44,6 +44,36 @@ need() {
   command -v "$command" >/dev/null || install_packages "$@"
 }
 
+# has_version MINIMUM COMMAND…: true if the first version number that the command prints is at least the minimum
+has_version() {
+  local version
+  version="$("${@:2}" 2>/dev/null | grep -oE '[0-9]{2,}[0-9.]*|[0-9]\.[0-9.]+' | sed -n 1p)"
+  printf '%s\n' "$1" "$version" | sort -V -C
+}
+
+# missing_toolchains python|node|go|java…: prints a line, after a line break, for each program that is missing or too old
+missing_toolchains() {
+  local toolchain
+  for toolchain in "$@"; do
+    case "$toolchain" in
+      python) has_version 3.14 python3 --version || printf '\n  Python 3.14 or later: https://www.python.org' ;;
+      node) has_version 26 node --version && command -v npm >/dev/null || printf '\n  Node.js 26 or later, with npm: https://nodejs.org' ;;
+      go) has_version 1.27 go version || printf '\n  Go 1.27 or later: https://go.dev/dl' ;;
+      java)
+        has_version 25 javac -version || printf '\n  JDK 25 or later: https://adoptium.net'
+        has_version 3.10 mvn --version || printf '\n  Maven 3.10 or later: https://maven.apache.org'
+        ;;
+    esac
+  done
+}
+
+# need_toolchains python|node|go|java…: does not install them, as Debian's are too old
+need_toolchains() {
+  local missing
+  missing="$(missing_toolchains "$@")"
+  [ -z "$missing" ] || fail "these must be on the PATH:$missing"
+}
+
 # Unpacks Debian packages into a folder of the cache. Installed, their servers would start on this machine.
 unpack_packages() { # FOLDER PACKAGE...
   local folder="$KLAMM_CACHE/$1" work prefix package

@@ -47,7 +47,7 @@ python_tools() {
   local requirements=packages/python/requirements-dev.txt environment
   environment="$CACHE/python-$(cat "$requirements" .python-version | cksum | cut -d ' ' -f 1)"
   if [ ! -f "$environment/.complete" ]; then
-    python3 -c 'import ensurepip' 2>/dev/null || install_packages python3-venv
+    need_toolchains python
     python3 -m venv "$environment"
     "$environment/bin/pip" install -q --disable-pip-version-check -r "$requirements"
     touch "$environment/.complete"
@@ -56,7 +56,7 @@ python_tools() {
 }
 
 node_tools() {
-  need npm nodejs npm
+  need_toolchains node
   # npm writes this file at the end of an installation.
   [ packages/node/node_modules/.package-lock.json -nt packages/node/package-lock.json ] ||
     (cd packages/node && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error >/dev/null)
@@ -103,7 +103,7 @@ check_tsc() {
 }
 
 check_gofmt() {
-  need gofmt golang-go
+  need_toolchains go
   local differences
   # Only newer versions exit with an error when there are differences.
   differences="$(gofmt -d "$@" 2>&1 || true)"
@@ -111,7 +111,7 @@ check_gofmt() {
 }
 
 check_govet() {
-  need go golang-go
+  need_toolchains go
   local file directory
   for file in "$@"; do
     if nearest go.mod "$file" >/dev/null; then dirname "$file"; else go vet "$file"; fi
@@ -122,15 +122,14 @@ check_govet() {
 # Compiles each file against the dependencies of the nearest pom.xml, or else against Apache Kafka. Maven checks the files of a pom.xml that
 # turns warnings into errors when it builds them.
 check_javac() {
-  need javac default-jdk-headless
-  need mvn maven
+  need_toolchains java
   local file project classpath
   for file in "$@"; do
     project="$(nearest pom.xml "$file")" || project=integration/peer
     if grep -q -- -Xlint "$project/pom.xml" && grep -q -- -Werror "$project/pom.xml"; then continue; fi
     classpath="$WORK/classpath-${project//\//-}"
     [ -f "$classpath" ] || MAVEN_OPTS=-XX:TieredStopAtLevel=1 mvn --batch-mode --quiet --file "$project/pom.xml" \
-      org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath -Dmdep.outputFile="$classpath"
+      org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath -Dmdep.outputFile="$classpath"
     # `path` and `classfile` are about the dependencies.
     javac -J-XX:TieredStopAtLevel=1 -encoding UTF-8 -Xlint:all,-path,-classfile,-serial -Werror -proc:none -implicit:none -d "$WORK/classes" \
       -cp "$(cat "$classpath")" -sourcepath "$(dirname "$file"):$project/src/main/java" "$file"

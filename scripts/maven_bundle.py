@@ -136,7 +136,7 @@ def javadoc(artifact: str, source: Fields, jars: list[Path], work: Path) -> File
     others = [one for one in source["dependencies"]["dependency"] if one["artifactId"] not in MODULES]
     project = coordinates("javadoc") | {"properties": source["properties"], "dependencies": {"dependency": others}}
     (work / "pom.xml").write_bytes(to_xml(project))
-    goal = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath"
+    goal = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath"
     run(
         ["mvn", "--batch-mode", "--quiet", "--file", work, goal, f"-Dmdep.outputFile={work / 'classpath'}"],
         f"cannot download the dependencies of {artifact}: repeat this step.",

@@ -26,7 +26,7 @@ lint() {
 test_package() {
   need_helm
   conda_programs "kubectl kube-apiserver etcd" kubernetes-client=1.34.3 kubernetes-server=1.34.3 etcd
-  need go golang-go
+  need_toolchains go
   need kcat kcat
   need ip iproute2
   helm lint --strict --quiet "$DIST/klamm-chart-$VERSION.tgz"

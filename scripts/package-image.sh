@@ -223,7 +223,7 @@ test_one_service() {
 # The manual's snippets for Spring Boot and Quarkus, each in a project with one test.
 test_frameworks() {
   local name
-  need mvn maven default-jdk-headless
+  need_toolchains java
   for name in spring quarkus; do
     mkdir -p "$WORK/$name"/src/{test/java,main/resources}
     cp "$TESTS/$name/pom.xml" "$WORK/$name"
@@ -281,20 +281,20 @@ test_modules() {
   venv/bin/pip install -q --disable-pip-version-check testcontainers==4.15.0 packaging
   module Python venv/bin/python "$TESTS/start.py" "$image"
 
-  need npm nodejs npm
+  need_toolchains node
   cp "$TESTS/start.mjs" .
   npm install --silent --ignore-scripts @testcontainers/kafka@11.14.0 >/dev/null
   module Node.js node start.mjs "$image"
 
-  need go golang-go
+  need_toolchains go
   mkdir go
   cp "$TESTS/main.go" go
   (cd go && go mod init start && go get github.com/testcontainers/testcontainers-go/modules/kafka@v0.40.0 && go build -o start .) 2>"$WORK/log" ||
     fail "$(tail -n 5 "$WORK/log")"
   module Go go/start "$image"
 
-  need mvn maven default-jdk-headless
-  mvn --batch-mode --quiet --file "$TESTS/pom.xml" org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath \
+  need_toolchains java
+  mvn --batch-mode --quiet --file "$TESTS/pom.xml" org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath \
     -Dmdep.outputFile="$WORK/classpath"
   module "Java KafkaContainer" java -cp "$(cat classpath)" "$TESTS/Start.java" "$image" apache/kafka
   module "Java ConfluentKafkaContainer" java -cp "$(cat classpath)" "$TESTS/Start.java" "$image" confluentinc/cp-kafka

@@ -4,7 +4,7 @@
 . "$(dirname "$0")/package-common.sh"
 . scripts/example.sh
 
-command -v mvn >/dev/null || fail "mvn is missing: install Maven 3.10 and a JDK of version 25, or newer ones."
+need_toolchains java
 maven() { mvn --batch-mode --quiet --no-transfer-progress "$@"; }
 
 BOOT_VERSIONS="${BOOT_VERSIONS:-3.3.13 3.4.13 3.5.16 4.0.10 4.1.3 4.2.0}"

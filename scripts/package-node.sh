@@ -3,7 +3,7 @@
 . "$(dirname "$0")/package-common.sh"
 . scripts/example.sh
 
-command -v npm >/dev/null || fail "npm is missing: install Node.js 26 or newer."
+need_toolchains node
 dependencies() { (cd packages/node && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error >/dev/null); }
 
 build() {

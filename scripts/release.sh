@@ -153,8 +153,8 @@ need_twine() {
 publish() {
   case "$2" in
     pypi) need_twine ;;
-    npm) need npm nodejs npm ;;
-    maven) need gpg gnupg && need mvn maven default-jdk-headless ;;
+    npm) need_toolchains node ;;
+    maven) need gpg gnupg && need_toolchains java ;;
   esac
   export VERSION DIST WORK MAVEN_GROUP PYPI_UPLOAD_URL PYPI_INDEX_URL NPM_REGISTRY_URL MAVEN_PORTAL_URL
   python3 -B -u scripts/publish.py "$@"

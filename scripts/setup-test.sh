@@ -21,7 +21,6 @@ install_missing() {
   for entry in "$@"; do
     case "${entry#*:}" in
       /*) [ -e "${entry#*:}" ] ;;
-      python3-venv) python3 -c 'import ensurepip' 2>/dev/null ;;
       *) command -v "${entry#*:}" >/dev/null ;;
     esac || missing+=("${entry%%:*}")
   done
@@ -42,7 +41,8 @@ check_namespaces() {
 set_up() { "$1" </dev/null || fail "$1 failed; see above."; }
 
 core() {
-  install_missing kcat python3-venv curl openssl iproute2:ip procps:pgrep mount
+  need_toolchains python
+  install_missing kcat curl openssl iproute2:ip procps:pgrep mount
   check_namespaces
   set_up integration/clients/confluent-kafka-python/setup
 }
@@ -53,15 +53,14 @@ library_package() { if apt-cache show "$1t64" 2>/dev/null | grep '^Package:' >/d
 install_prometheus() { command -v prometheus >/dev/null || unpack_packages prometheus prometheus; }
 
 system() {
-  local problems="" libraries=() library
-  node -e 'const [major, minor] = process.versions.node.split("."); process.exit(major * 1000 + +minor < 20011 ? 1 : 0)' 2>/dev/null &&
-    command -v npm >/dev/null || problems+=$'\n  Node.js 20.11 or later, with npm: https://nodejs.org'
+  local problems libraries=() library
+  problems="$(missing_toolchains node go java)"
   (conda_programs weed seaweedfs=4.18) || problems+=$'\n  micromamba, which installs SeaweedFS: https://mamba.readthedocs.io'
   command -v chromium-headless-shell >/dev/null || grep -qsx ID=debian /etc/os-release ||
     problems+=$'\n  chromium-headless-shell, which only Debian packages'
   [ -z "$problems" ] || fail "'make test-all' needs these on the PATH; 'make test' does not:$problems"
 
-  install_missing default-jdk-headless:javac maven:mvn golang-go:go shellcheck e2fsprogs:mkfs.ext4 qemu-user:qemu-x86_64 \
+  install_missing shellcheck e2fsprogs:mkfs.ext4 qemu-user:qemu-x86_64 \
     protobuf-compiler:protoc libprotobuf-dev:/usr/include/google/protobuf/timestamp.proto \
     pkg-config zlib1g-dev:/usr/include/zlib.h libzstd-dev:/usr/include/zstd.h libssl-dev:/usr/include/openssl/ssl.h \
     chromium-headless-shell fonts-dejavu-core:/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf

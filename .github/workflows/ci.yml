@@ -22,7 +22,7 @@ jobs:
     timeout-minutes: 120
     container:
       # The setup scripts use the package names of Debian 12.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Tests mount file systems and create network namespaces.
       options: --privileged --init
     steps:
@@ -43,7 +43,7 @@ jobs:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
     timeout-minutes: 45
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     steps:
       - uses: actions/checkout@v4
         with:

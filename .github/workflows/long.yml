@@ -17,7 +17,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 350
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Tests mount file systems and create network namespaces. Kubernetes needs cgroups outside the container's own.
       options: --privileged --init --cgroupns=host
     steps:

@@ -23,6 +23,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: ./.github/actions/toolchains
       - run: scripts/release.sh check
         env:
           GH_TOKEN: ${{ github.token }}
@@ -41,8 +42,8 @@ jobs:
       matrix:
         include:
           # The scripts use the packages of Debian 12.
-          - { target: x86_64-unknown-linux-gnu, runner: ubuntu-24.04, container: "rust:1.95-bookworm" }
-          - { target: aarch64-unknown-linux-gnu, runner: ubuntu-24.04, container: "rust:1.95-bookworm" }
+          - { target: x86_64-unknown-linux-gnu, runner: ubuntu-24.04, container: "rust:1.100-bookworm" }
+          - { target: aarch64-unknown-linux-gnu, runner: ubuntu-24.04, container: "rust:1.100-bookworm" }
           - { target: aarch64-apple-darwin, runner: macos-15, container: "" }
           - { target: x86_64-apple-darwin, runner: macos-15-intel, container: "" }
     runs-on: ${{ matrix.runner }}
@@ -59,6 +60,7 @@ jobs:
           # A test installs the Python package from a clone of this checkout.
           fetch-depth: 0
       - run: git config --global --add safe.directory '*'
+      - uses: ./.github/actions/toolchains
       - run: scripts/release.sh build
       - uses: actions/upload-artifact@v4
         with:
@@ -97,10 +99,7 @@ jobs:
       GH_TOKEN: ${{ github.token }}
     steps:
       - uses: actions/checkout@v4
-      # Trusted publishing needs npm 11.5.1.
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 24
+      - uses: ./.github/actions/toolchains
       - uses: actions/download-artifact@v4
         with:
           path: dist/release

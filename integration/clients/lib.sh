@@ -61,8 +61,4 @@ npm_packages() {
   cp "$HERE/package.json" "$HERE/package-lock.json" "$CACHE/"
   (cd "$CACHE" && npm ci --no-audit --no-fund --ignore-scripts --loglevel=error)
 }
-# Node.js itself may be one of the packages, where the client needs a newer one than the system has.
-run_node() {
-  local node; node="$(ls -d "$CACHE"/node_modules/node-*/bin/node 2>/dev/null | head -1 || true)"
-  NODE_PATH="$CACHE/node_modules" exec "${node:-node}" --no-warnings "$HERE/client.js" "${ARGS[@]}"
-}
+run_node() { NODE_PATH="$CACHE/node_modules" exec node --no-warnings "$HERE/client.js" "${ARGS[@]}"; }

@@ -5,17 +5,7 @@ runs:
   steps:
     - run: git config --global --add safe.directory '*'
       shell: bash
-    # Those of Debian 12 are too old.
-    - uses: actions/setup-node@v4
-      with:
-        node-version: 20
-    - uses: actions/setup-go@v5
-      with:
-        go-version: "1.26"
-        cache: false
-    - uses: mamba-org/setup-micromamba@v2
-      with:
-        init-shell: none
+    - uses: ./.github/actions/toolchains
     - uses: actions/cache@v4
       with:
         path: |

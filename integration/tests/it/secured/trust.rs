@@ -126,7 +126,7 @@ fn trust_decisions_and_principals_equal_those_of_java() {
         .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("peer/TrustMatrix.java"))
         .arg(scratch.path())
         .output()
-        .expect("a JDK of version 17 or newer");
+        .expect("a JDK of version 25 or newer");
     assert!(java.status.success(), "{}", String::from_utf8_lossy(&java.stderr));
     let decisions = String::from_utf8(java.stdout).expect("output in UTF-8");
     let mut nodes = Nodes { directory: scratch.path(), known: BTreeMap::new() };
@@ -135,9 +135,6 @@ fn trust_decisions_and_principals_equal_those_of_java() {
         let [check, truststore, chain, javas] = line.split('\t').collect::<Vec<_>>()[..] else {
             panic!("{line}")
         };
-        // Java 17 reads BMPString and T61String as UTF-8. klamm follows Java 25.
-        let is_misdecoded = chain.starts_with("subject-") && javas.contains(char::REPLACEMENT_CHARACTER);
-        let javas = if is_misdecoded { "CN=Jörg" } else { javas };
         // The versions differ in the signature of the handshake, which only an accepted chain reaches.
         let versions = if javas == REFUSED { &["TLSv1.3"][..] } else { &["TLSv1.3", "TLSv1.2"] };
         for version in versions {
