@@ -14,7 +14,7 @@ START = "klamm --config server.properties"
 CA = "-X ssl.ca.location=ca.pem"
 CERTIFICATES = """
 new="-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
-openssl req -x509 $new -keyout ca.key -out ca.pem -subj /CN=ca
+openssl req -x509 $new -keyout ca.key -out ca.pem -subj /CN=ca -addext keyUsage=keyCertSign
 issue() {
   openssl req -x509 $new -keyout $1.key -out $1.pem -subj $2 -CA ca.pem -CAkey ca.key \
     -addext basicConstraints=CA:FALSE -addext subjectAltName=$3

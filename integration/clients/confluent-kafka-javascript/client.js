@@ -92,7 +92,14 @@ async function follow (protocol) {
       follower.next = Math.max(follower.next, number + 1)
     },
   })
-  follower.committed = async () => Number((await admin.fetchOffsets({ groupId, topics: [topic] }))[0]?.partitions[0].offset)
+  follower.committed = async () => {
+    // After losing all connections, an admin client of librdkafka 2.16 waits for the coordinator's discarded handle until it times out.
+    const checker = kafka.admin()
+    await checker.connect()
+    const [offsets] = await checker.fetchOffsets({ groupId, topics: [topic] })
+    await checker.disconnect()
+    return Number(offsets?.partitions[0].offset)
+  }
   return follower
 }
 
