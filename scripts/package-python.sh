@@ -21,7 +21,7 @@ backend.build_wheel(sys.argv[1], dict(setting.split("=", 1) for setting in sys.a
 }
 
 environment() {
-  python3 -c 'import ensurepip' 2>/dev/null || install_packages python3-venv
+  need_toolchains python
   python3 -m venv "$WORK/venv"
   PATH="$WORK/venv/bin:$PATH"
   pip install -q --disable-pip-version-check "$@"

@@ -141,7 +141,7 @@ need_twine() {
   local environment
   environment="${KLAMM_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/klamm}/twine-$(cksum <scripts/release-requirements.txt | cut -d ' ' -f 1)"
   if [ ! -f "$environment/.complete" ]; then
-    python3 -c 'import ensurepip' 2>/dev/null || install_packages python3-venv
+    need_toolchains python
     python3 -m venv "$environment"
     "$environment/bin/pip" install -q --disable-pip-version-check --only-binary :all: -r scripts/release-requirements.txt
     touch "$environment/.complete"

@@ -15,7 +15,7 @@ check_package() {
 
 # pip refuses a wheel with the tag of another platform.
 test_python() {
-  python3 -c 'import ensurepip' 2>/dev/null || install_packages python3-venv
+  need_toolchains python
   python3 -m venv "$WORK/venv"
   "$WORK/venv/bin/pip" install -q --disable-pip-version-check --no-index --no-deps --platform manylinux2014_aarch64 --target "$WORK/python" \
     "$DIST"/klamm-*linux*_aarch64.whl
