@@ -51,12 +51,18 @@ has_version() {
   printf '%s\n' "$1" "$version" | sort -V -C
 }
 
-# missing_toolchains python|node|go|java…: prints a line, after a line break, for each program that is missing or too old
+# missing_toolchains python|pinned-python|node|go|java…: prints a line, after a line break, for each program that is missing or too old.
+# pinned-python is that of .python-version, and needs the clone's root as the working directory.
 missing_toolchains() {
-  local toolchain
+  local toolchain version
   for toolchain in "$@"; do
     case "$toolchain" in
       python) has_version 3.14 python3 --version || printf '\n  Python 3.14 or later: https://www.python.org' ;;
+      pinned-python)
+        version="$(cat .python-version)"
+        "python$version" --version >/dev/null 2>&1 ||
+          printf '\n  Python %s as python%s, the newest for which all test clients have wheels: https://www.python.org' "$version" "$version"
+        ;;
       node) has_version 26 node --version && command -v npm >/dev/null || printf '\n  Node.js 26 or later, with npm: https://nodejs.org' ;;
       go) has_version 1.27 go version || printf '\n  Go 1.27 or later: https://go.dev/dl' ;;
       java)
@@ -67,7 +73,7 @@ missing_toolchains() {
   done
 }
 
-# need_toolchains python|node|go|java…: does not install them, as Debian's are too old
+# need_toolchains TOOLCHAIN…: does not install them, as Debian's are too old
 need_toolchains() {
   local missing
   missing="$(missing_toolchains "$@")"

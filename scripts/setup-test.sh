@@ -41,7 +41,7 @@ check_namespaces() {
 set_up() { "$1" </dev/null || fail "$1 failed; see above."; }
 
 core() {
-  need_toolchains python
+  need_toolchains python pinned-python
   install_missing kcat curl openssl iproute2:ip procps:pgrep mount
   check_namespaces
   set_up integration/clients/confluent-kafka-python/setup

@@ -16,9 +16,10 @@ say() { echo "$CLIENT: $*" >&2; }
 die() { say "$*"; exit 1; }
 need() { command -v "$1" >/dev/null || die "$1 is missing: $2"; }
 
-# In a subshell, as apt.sh has another `need`.
+# In subshells, as apt.sh has another `need`.
 APT_SCRIPT="$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)/scripts/apt.sh"
 apt_install() (source "$APT_SCRIPT" && install_packages "$@" >&2)
+need_toolchains() (source "$APT_SCRIPT" && cd "$(dirname "$PYTHON_VERSION_FILE")" && need_toolchains "$@")
 
 # once FUNCTION: runs it unless an earlier run on this machine has finished; two at a time wait for each other.
 once() {
@@ -44,20 +45,20 @@ ARGS=("$@")
 # It uses the version in .python-version, the newest for which all requirements have wheels. pyenv sees that file only inside the clone.
 python_environment() {
   local version; version="$(cat "$PYTHON_VERSION_FILE")"
-  need "python$version" "please install Python $version"
+  need_toolchains pinned-python
   (cd "$HERE" && "python$version" -m venv "$CACHE/venv")
   "$CACHE/venv/bin/pip" install -q --disable-pip-version-check --no-deps --only-binary :all: -r "$HERE/requirements.txt"
 }
 
 # Builds the Go program of a client into the cache.
 go_program() {
-  need go "please install Go 1.27 or newer (https://go.dev/dl)"
+  need_toolchains go
   (cd "$HERE" && go build -mod=readonly -o "$CACHE/client" .)
 }
 
 # Installs the locked npm packages of a client into the cache, with no install scripts.
 npm_packages() {
-  need npm "please install Node.js 26 or newer with npm"
+  need_toolchains node
   cp "$HERE/package.json" "$HERE/package-lock.json" "$CACHE/"
   (cd "$CACHE" && npm ci --no-audit --no-fund --ignore-scripts --loglevel=error)
 }
