@@ -4,6 +4,7 @@
 //! elsewhere. So progress in other partitions excuses a wait only for as long as it is on records that may be as old.
 //! Timestamps cannot tell that, as producers choose them.
 
+use super::LogRange;
 use klamm_base::clock::MonotonicMs;
 use klamm_base::types::Offset;
 
@@ -14,31 +15,59 @@ struct LogEndSample {
     at_ms: MonotonicMs,
 }
 
-#[derive(Debug, Default)]
-pub(super) struct Backlog {
-    /// The sample that the group has to pass next.
+/// Dates the records that follow an offset, as that moves through the log.
+#[derive(Clone, Copy, Debug, Default)]
+struct DatedCursor {
+    /// The sample that the offset has to pass next.
     horizon: Option<LogEndSample>,
-    /// The group has read all that was written before this time.
+    /// The offset is beyond all that was written before this time.
     done_until_ms: Option<MonotonicMs>,
 }
 
-impl Backlog {
-    /// The records that the group has yet to read were written after this time.
-    pub(super) fn written_after_ms(&self) -> MonotonicMs {
-        self.done_until_ms.unwrap_or(MonotonicMs::MIN)
-    }
-
-    /// `next` is the offset before which the group has nothing to read.
-    pub(super) fn observe(&mut self, next: Offset, end: Offset, now_ms: MonotonicMs) {
-        if next >= end {
+impl DatedCursor {
+    fn move_to(&mut self, offset: Offset, end: Offset, now_ms: MonotonicMs) {
+        if offset >= end {
             self.horizon = None;
             self.done_until_ms = Some(now_ms);
             return;
         }
 
-        if let Some(passed) = self.horizon.take_if(|horizon| next >= horizon.offset) {
+        if let Some(passed) = self.horizon.take_if(|horizon| offset >= horizon.offset) {
             self.done_until_ms = Some(passed.at_ms);
         }
         self.horizon.get_or_insert(LogEndSample { offset: end, at_ms: now_ms });
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Backlog {
+    /// At the next record that the group can fetch.
+    in_log: DatedCursor,
+    /// At the group's position, while that is among deleted records. Its member may have fetched them in time.
+    deleted: Option<DatedCursor>,
+    log_start: Offset,
+}
+
+impl Backlog {
+    /// A time after which the records were written that a move to this position commits.
+    pub(super) fn written_after_ms(&self, position: Offset) -> MonotonicMs {
+        let deleted = self.deleted.filter(|_| position <= self.log_start);
+        deleted.unwrap_or(self.in_log).done_until_ms.unwrap_or(MonotonicMs::MIN)
+    }
+
+    /// The start of the log has passed offsets that the group had yet to process.
+    pub(super) fn note_deletion(&mut self) {
+        self.deleted.get_or_insert(self.in_log);
+    }
+
+    /// `next` is the offset before which the group has nothing to fetch.
+    pub(super) fn observe(&mut self, position: Offset, next: Offset, log: LogRange, now_ms: MonotonicMs) {
+        self.log_start = log.start;
+        self.in_log.move_to(next, log.end, now_ms);
+
+        self.deleted.take_if(|_| position >= log.start);
+        if let Some(deleted) = &mut self.deleted {
+            deleted.move_to(position, log.end, now_ms);
+        }
     }
 }

@@ -20,6 +20,7 @@ mod starts;
 #[cfg(test)]
 mod tests;
 mod view;
+mod wait;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -9,6 +9,7 @@ use super::backlog::Backlog;
 use super::handover::{FailedConsumer, Handover};
 use super::losses::Losses;
 use super::origin::{FirstFetch, PositionOrigin, ReaderId, StartRule};
+use super::wait::Wait;
 use super::{LogRange, Now, Observation, PartitionLag, PositionCommit, SearchResult, UpdateNumber};
 use crate::NextRecord;
 use klamm_base::clock::MonotonicMs;
@@ -68,12 +69,7 @@ pub(super) struct TrackedPosition {
     last_age_ms: Option<i64>,
     /// The update in which it was last its turn.
     pub(super) search_turn: UpdateNumber,
-    /// Sum of the intervals since the last progress in which the partition was attended and had a record to read.
-    waited_ms: i64,
-    /// Time since which the current member could have fetched the next record.
-    readable_since_ms: Option<MonotonicMs>,
-    /// The same time for any member, which a new one does not change.
-    waiting_since_ms: Option<MonotonicMs>,
+    wait: Wait,
     /// Time of the last update in which the group had moved.
     moved_ms: MonotonicMs,
 }
@@ -98,6 +94,9 @@ impl TrackedPosition {
         self.take_commit(observation, group.previous_ms, now);
         let activity = group.share_activity.get(&observation.partition);
         let written_after_ms = self.judge_move(offset_before, activity, now.monotonic_ms - group.previous_ms);
+        if observation.log.is_some_and(|log| log.start > self.next) && self.has_stable_record() {
+            self.lose_waiting_record();
+        }
         self.take_share_activity(activity);
 
         self.take_log(observation.log, now);
@@ -125,7 +124,8 @@ impl TrackedPosition {
             return None;
         }
 
-        let written_after_ms = has_advanced.then(|| self.backlog.written_after_ms());
+        let new_position = self.offset().filter(|_| has_advanced);
+        let written_after_ms = new_position.map(|position| self.backlog.written_after_ms(position));
         self.note_move_from(offset_before);
         written_after_ms
     }
@@ -163,13 +163,13 @@ impl TrackedPosition {
         let has_new_member =
             self.attendance.observe_owner(owner, idle_ms, group.previous_ms, now.monotonic_ms);
         if has_new_member {
-            self.readable_since_ms = None;
+            self.wait.note_new_member(now.monotonic_ms);
         }
         self.attendance.observe_detached_members(group.detached_members, now.monotonic_ms);
 
         let is_present = owner.is_some_and(|owner| !owner.has_departed);
         if (was_assigned && is_present) || self.attendance.has_failed_consumer() {
-            self.waited_ms = self.waited_ms.saturating_add(interval_ms);
+            self.wait.add(interval_ms);
         }
     }
 
@@ -206,11 +206,10 @@ impl TrackedPosition {
 
     /// The row's member has committed records, perhaps in another partition, that were written after this time.
     pub(super) fn excuse(&mut self, written_after_ms: MonotonicMs) {
-        if Some(written_after_ms) <= self.readable_since_ms {
-            self.waited_ms = 0;
-        }
+        self.wait.excuse(written_after_ms);
+
         // A periodic job that works through a backlog is no crash loop.
-        if Some(written_after_ms) <= self.waiting_since_ms {
+        if self.wait.has_begun_since(written_after_ms) {
             self.attendance.forget_failures();
         }
     }
@@ -234,7 +233,7 @@ impl TrackedPosition {
             topic: self.topic.to_string(),
             topic_id: partition.topic_id.as_u64_pair(),
             partition: partition.partition,
-            waited_ms: self.waited_ms,
+            waited_ms: self.wait.duration_ms(),
             expected_for_ms: expected_until_ms - now.monotonic_ms,
         })
     }
@@ -253,7 +252,7 @@ impl TrackedPosition {
         }
 
         self.attendance.inherit(handover.expected_until_ms(), consumer.loop_pause_ms, now.monotonic_ms);
-        self.waited_ms = self.waited_ms.max(consumer.waited_ms);
+        self.wait.inherit(consumer.waited_ms);
         if let Some(series) = consumer.losses {
             self.losses = Losses::inherited(series, now.monotonic_ms);
         }
@@ -302,9 +301,7 @@ impl TrackedPosition {
 
     /// Forgets the wait and the failures at the previous position.
     fn start_afresh(&mut self) {
-        self.waited_ms = 0;
-        self.readable_since_ms = None;
-        self.waiting_since_ms = None;
+        self.wait = Wait::default();
         self.moved_ms = self.observed_ms;
         self.attendance.forget_failures();
         self.losses = Losses::default();
@@ -315,15 +312,21 @@ impl TrackedPosition {
     /// A move past unprocessed offsets is no progress, so the wait continues with the next record. It is a loss unless the
     /// offsets are all markers and aborted records, which a search may have to tell.
     fn note_skip(&mut self) {
-        if self.attendance.is_attended() {
-            let has_stable_record = self.record.is_some_and(|record| !record.is_unstable);
-            if has_stable_record && self.offset() > Some(self.next) {
-                self.losses.note(self.observed_ms);
-            } else {
-                self.unsearched_skip.get_or_insert(self.next);
-            }
+        if self.has_stable_record() && self.offset() > Some(self.next) {
+            self.lose_waiting_record();
+        } else if self.attendance.is_attended() {
+            self.unsearched_skip.get_or_insert(self.next);
         }
         self.forget_searches();
+    }
+
+    /// The record at `next` was skipped or deleted. A group is blamed for that only if it had a consumer meanwhile.
+    fn lose_waiting_record(&mut self) {
+        if self.attendance.is_attended() || self.wait.had_consumer() {
+            self.losses.note(self.observed_ms);
+        }
+        self.wait.pass_to_next_record(self.observed_ms);
+        self.record = None;
     }
 
     fn forget_searches(&mut self) {
@@ -353,6 +356,7 @@ impl TrackedPosition {
         if self.next < log.start {
             self.next = log.start;
             self.record = None;
+            self.backlog.note_deletion();
         }
         self.unsearched_skip =
             self.unsearched_skip.map(|start| start.max(log.start)).filter(|start| *start < self.next);
@@ -361,21 +365,22 @@ impl TrackedPosition {
             self.last_age_ms = self.age_ms(now);
         } else {
             self.last_age_ms = None;
-            self.waited_ms = 0;
+            self.wait = Wait::default();
             self.attendance.forget_starts();
         }
 
         // If the waiting record is deleted or skipped, the wait continues while a search looks for the next one.
         let awaits_search = self.is_log_current && self.is_behind() && self.record.is_none();
         if self.has_waiting_record() {
-            self.readable_since_ms.get_or_insert(now.monotonic_ms);
-            self.waiting_since_ms.get_or_insert(now.monotonic_ms);
+            self.wait.observe_record(self.attendance.is_attended(), now.monotonic_ms);
         } else if !awaits_search {
-            self.readable_since_ms = None;
-            self.waiting_since_ms = None;
+            self.wait.suspend();
         }
-        if self.is_log_current && self.offset().is_some() {
-            self.backlog.observe(self.next, log.end, now.monotonic_ms);
+
+        if self.is_log_current
+            && let Some(position) = self.offset()
+        {
+            self.backlog.observe(position, self.next, log, now.monotonic_ms);
         }
     }
 
@@ -455,13 +460,17 @@ impl TrackedPosition {
     /// Only a record that was seen counts as waiting: the offsets up to the end may all be markers. Nor does one in an
     /// open transaction, as the consumer may be `read_committed`.
     fn has_waiting_record(&self) -> bool {
-        self.is_log_current && self.is_behind() && self.record.is_some_and(|record| !record.is_unstable)
+        self.is_log_current && self.is_behind() && self.has_stable_record()
+    }
+
+    fn has_stable_record(&self) -> bool {
+        self.record.is_some_and(|record| !record.is_unstable)
     }
 
     /// Time for which a record has waited without progress, or for which the group has lost all of its records.
     pub(super) fn waited_ms(&self) -> Option<i64> {
         let waited_ms =
-            (self.attendance.is_attended() && self.has_waiting_record()).then_some(self.waited_ms);
+            (self.attendance.is_attended() && self.has_waiting_record()).then_some(self.wait.duration_ms());
         let losing_ms = self.losses.series(self.observed_ms).map(|series| series.duration_ms);
         waited_ms.max(losing_ms)
     }

@@ -44,7 +44,7 @@ pub struct PartitionLag {
     /// Age of the next record by its timestamp; 0 if there is none.
     pub age_ms: Option<i64>,
     /// Time for which a member could have read the next record, and made no progress; `None` if none can read one now.
-    /// For a group that keeps skipping records, at least the time for which it has done so.
+    /// For a group that keeps losing records, at least the time for which it has done so.
     pub waited_ms: Option<i64>,
     /// True if an open transaction hides the next record from `read_committed` consumers.
     pub is_blocked: bool,

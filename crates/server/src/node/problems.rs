@@ -290,7 +290,7 @@ fn stuck_groups(broker: &BrokerHandles, sees: VisibilityCheck<'_>) -> Option<Cla
 
     let minutes = STUCK_PROBLEM_MS / 60_000;
     let cause = format!(
-        "Groups have not advanced for {minutes} minutes, though records wait or get skipped: {names}."
+        "Groups have not advanced for {minutes} minutes, though records wait or get skipped or deleted: {names}."
     );
     let fix = "Read the logs of their consumers, which may fail on that record or not commit. The group's page in the \
                console shows other causes.";

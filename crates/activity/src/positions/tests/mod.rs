@@ -1,5 +1,6 @@
 //! A group in one partition, on virtual time.
 
+mod deletions;
 mod skips;
 
 use super::*;
@@ -501,71 +502,6 @@ fn a_record_does_not_wait_while_its_member_works_through_a_backlog() {
             assert_eq!(world.is_problem(), !is_excused, "{commit_period} {owner} {step_size} {growth}");
         }
     }
-}
-
-#[test]
-fn deleting_the_waiting_record_changes_nothing_about_what_excuses_the_wait() {
-    for deletion_period in [1, 2, 6] {
-        // The member works through a backlog in the other partition, or keeps up with it.
-        for (growth, backlog, is_excused) in [(0, 1_000, true), (1, 1, false)] {
-            let mut world = World::with_records(100);
-            world.commit(0);
-            for step in 0..20 {
-                world.log_start = step / deletion_period;
-                world.set_other(member("a"), step, backlog + step * growth - growth);
-                let row = world.after(65);
-                assert!(!is_excused || row.waited_ms == Some(0), "{deletion_period} {step}");
-            }
-            assert_eq!(world.is_problem(), !is_excused, "{deletion_period} {growth}");
-        }
-    }
-}
-
-#[test]
-fn retention_in_either_partition_never_shortens_a_wait() {
-    // The member never commits in one partition, and is `lag` steps behind in the other.
-    let waits = |lag: Offset, kept: Offset, kept_in_other: Offset| {
-        let mut world = World::with_records(0);
-        world.commit(0);
-        Vec::from_iter((0..100).map(|step| {
-            world.slots.push(Slot::Record);
-            world.log_start = (world.end() - kept).max(0);
-
-            let end = step + lag;
-            let log = Some(LogRange { start: (end - kept_in_other).max(0), end });
-            world.set_other(member("a"), step, end);
-            world.other = world.other.take().map(|other| Observation { log, ..other });
-            world.after(55).waited_ms
-        }))
-    };
-
-    let all = Offset::MAX;
-    for lag in (0..12).chain([30, 200]) {
-        let without = waits(lag, all, all);
-        assert_eq!(without[99] >= Some(600_000), lag < 200, "{lag}");
-
-        for kept in 1..25 {
-            assert_eq!(waits(lag, kept, all), without, "{lag} {kept}");
-            assert_eq!(waits(lag, kept, kept + lag), without, "{lag} {kept}");
-
-            // Records that are deleted before the member has committed them are no backlog.
-            let with_loss = waits(lag, kept, kept - 1);
-            assert!(with_loss.iter().zip(&without).all(|(with, without)| with >= without), "{lag} {kept}");
-        }
-    }
-}
-
-#[test]
-fn a_commit_in_a_log_that_was_emptied_excuses_no_older_wait() {
-    let mut world = World::with_records(10);
-    world.commit(0);
-    for (committed, end) in [(3, 5), (3, 5), (3, 5), (3, 5), (6, 6)] {
-        let log = Some(LogRange { start: 5, end });
-        world.set_other(member("a"), committed, end);
-        world.other = world.other.take().map(|other| Observation { log, ..other });
-        world.after(200);
-    }
-    assert!(world.is_problem());
 }
 
 #[test]

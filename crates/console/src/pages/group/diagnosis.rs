@@ -133,7 +133,11 @@ impl DiagnosisInputs<'_> {
             let Some(row) = position.row.filter(|row| row.is_stuck(STUCK_SUSPICION_MS)) else { continue };
             places.push(match row.lag {
                 Some(0) => {
-                    format!("{} (it keeps skipping records, up to offset {})", position.key(), row.next)
+                    format!(
+                        "{} (records keep getting skipped or deleted, up to offset {})",
+                        position.key(),
+                        row.next
+                    )
                 }
                 Some(lag) => {
                     format!("{} (up to {} from offset {})", position.key(), count(lag, "record"), row.next)

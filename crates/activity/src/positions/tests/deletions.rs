@@ -1,0 +1,262 @@
+//! Groups whose records are deleted before they have committed them.
+
+use super::*;
+
+/// Time between two updates.
+const STEP_SECONDS: i64 = 30;
+const PROBLEM_STEPS: i64 = STUCK_PROBLEM_MS / 1_000 / STEP_SECONDS;
+
+/// How records come and go in a partition. All times are in steps.
+#[derive(Clone, Copy, Debug)]
+struct Turnover {
+    record_period: i64,
+    retention: i64,
+    deletion_period: i64,
+}
+
+impl Turnover {
+    fn all() -> Vec<Self> {
+        let mut all = Vec::new();
+        for record_period in [1, 3, 15, 60] {
+            for retention in [1, 2, 10, 19, 20, 21, 50] {
+                for deletion_period in [1, 10, 25] {
+                    all.push(Self { record_period, retention, deletion_period });
+                }
+            }
+        }
+        all
+    }
+
+    fn log_at(self, step: i64) -> LogRange {
+        let end_at = |step: i64| (step.div_euclid(self.record_period) + 1).max(0);
+        let last_deletion = step - step % self.deletion_period;
+        LogRange { start: end_at(last_deletion - self.retention), end: end_at(step) }
+    }
+
+    /// Number of steps within which records have been deleted four times, over at least ten minutes.
+    fn series_steps(self) -> i64 {
+        let pause = self.record_period + self.deletion_period;
+        self.retention + self.deletion_period + (3 * pause).max(PROBLEM_STEPS + pause)
+    }
+}
+
+impl World {
+    fn set_log(&mut self, log: LogRange) {
+        self.slots.resize(usize::try_from(log.end).expect("an offset"), Slot::Record);
+        self.log_start = log.start;
+    }
+
+    /// The member "a" also reads the other partition.
+    fn set_other_log(&mut self, committed: Offset, log: LogRange) {
+        self.set_other(member("a"), committed, log.end);
+        self.other = self.other.take().map(|other| Observation { log: Some(log), ..other });
+    }
+}
+
+#[test]
+fn no_retention_hides_a_consumer_that_hangs() {
+    // By how many records the member is behind in another partition, and how many that one keeps.
+    let others = [None, Some((0, 0)), Some((1, 1_000)), Some((5, 2)), Some((30, 0)), Some((30, 1_000))];
+    for turnover in Turnover::all() {
+        for other in others {
+            for commit in [None, Some(PositionCommit { offset: 0, done_after: 0 })] {
+                let mut world = World::with_records(0);
+                world.commit = commit;
+                world.fetches.insert(0, 0);
+
+                let due_step = turnover.series_steps();
+                for step in 0..due_step + 100 {
+                    world.set_log(turnover.log_at(step));
+                    if let Some((lag, kept)) = other {
+                        let end = step + lag;
+                        world.set_other_log(step, LogRange { start: (end - kept).max(0), end });
+                    }
+                    world.after(STEP_SECONDS);
+
+                    let case = (turnover, other, commit, step);
+                    assert!(step < due_step || world.is_problem(), "{case:?}");
+                    assert!(step >= PROBLEM_STEPS || !world.is_problem(), "{case:?}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_consumer_that_hangs_is_stuck_after_it_has_left_the_group_even_if_its_log_is_often_empty() {
+    let turnover = Turnover { record_period: 15, retention: 10, deletion_period: 1 };
+    let mut world = World::with_records(0);
+    world.commit(0);
+    world.is_connected = true;
+    for step in 0..200 {
+        if step == 10 {
+            world.owner = None;
+        }
+        world.set_log(turnover.log_at(step));
+        world.after(STEP_SECONDS);
+
+        // That is when the fourth record is deleted.
+        assert_eq!(world.is_problem(), step >= 55, "{step}");
+    }
+
+    world.commit(world.end());
+    assert_eq!(world.after(STEP_SECONDS).waited_ms, None);
+}
+
+#[test]
+fn a_consumer_that_crashes_on_each_record_is_stuck_even_if_it_is_down_at_each_deletion() {
+    let turnover = Turnover { record_period: 15, retention: 10, deletion_period: 1 };
+    let mut world = World::with_records(0);
+    world.commit(0);
+    for step in 0..200 {
+        if step % 15 == 5 {
+            world.run_briefly("orders");
+        }
+        world.owner = None;
+        world.set_log(turnover.log_at(step));
+        world.after(STEP_SECONDS);
+        assert_eq!(world.is_problem(), step >= 55, "{step}");
+    }
+}
+
+#[test]
+fn no_retention_makes_a_consumer_stuck_that_commits_or_was_stopped() {
+    for turnover in Turnover::all() {
+        // The steps between two commits, and the step in which the consumer hangs, and that in which it is stopped.
+        for (commit_period, hang_step, stop_step) in
+            [(1, 200, 200), (19, 200, 200), (1, 50, 50), (1, 50, 100)]
+        {
+            let mut world = World::with_records(0);
+            world.commit(0);
+            for step in 0..200 {
+                if step % commit_period == 0 && step < hang_step {
+                    world.commit(world.end());
+                }
+                if step == stop_step {
+                    world.owner = None;
+                }
+                world.set_log(turnover.log_at(step));
+                world.after(STEP_SECONDS);
+
+                let may_be_stuck = hang_step < stop_step && step < 199;
+                assert!(may_be_stuck || !world.is_problem(), "{turnover:?} {commit_period} {step}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_deletion_of_markers_and_aborted_records_is_no_loss() {
+    let mut world = World::with_records(0);
+    world.commit(0);
+    for offset in 0..100 {
+        world.slots.push(Slot::Open);
+        assert_eq!(world.after(STEP_SECONDS).waited_ms, None);
+
+        world.slots[offset] = Slot::Nothing;
+        world.log_start = world.end();
+        assert_eq!(world.after(STEP_SECONDS).waited_ms, None);
+    }
+}
+
+#[test]
+fn a_deletion_does_not_end_a_report() {
+    let mut world = World::with_records(1);
+    world.commit(0);
+    for step in 0..100 {
+        if step == 50 {
+            world.set_log(LogRange { start: 1, end: 2 });
+        }
+        world.set_other(member("a"), step, step);
+        world.after(STEP_SECONDS);
+        assert!(step < 22 || world.is_problem(), "{step}");
+    }
+}
+
+#[test]
+fn prefetched_records_excuse_a_wait_although_they_are_deleted() {
+    for purge_step in 0..40 {
+        for purged in [1, 10, 59, 60] {
+            for commit_period in [1, 8] {
+                let mut world = World::with_records(1);
+                world.commit(0);
+                for step in 0..=60 {
+                    let start = if step < purge_step { 0 } else { purged };
+                    world.set_other_log(step - step % commit_period, LogRange { start, end: 60 });
+
+                    let waited_ms = step % commit_period * STEP_SECONDS * 1_000;
+                    let case = (purge_step, purged, commit_period, step);
+                    assert_eq!(world.after(STEP_SECONDS).waited_ms, Some(waited_ms), "{case:?}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_commit_in_a_log_that_was_emptied_excuses_no_older_wait() {
+    let mut world = World::with_records(10);
+    world.commit(0);
+    for (committed, end) in [(3, 5), (3, 5), (3, 5), (3, 5), (6, 6)] {
+        world.set_other_log(committed, LogRange { start: 5, end });
+        world.after(200);
+    }
+    assert!(world.is_problem());
+}
+
+#[test]
+fn the_successor_of_a_deleted_record_may_wait_for_a_backlog_of_its_own_age() {
+    // The member processes one record of the other partition in each step. That gets 20 records at the start and in step
+    // 10, and 100 in step 21, when this partition gets its second record. From step 40 on, nothing excuses the first one.
+    for deletion_step in 21..58 {
+        let mut world = World::with_records(1);
+        world.commit(0);
+        for step in 0..140 {
+            let other_end = match step {
+                ..10 => 20,
+                10..21 => 40,
+                21.. => 140,
+            };
+            world.set_other(member("a"), step, other_end);
+            let start = Offset::from(step >= deletion_step);
+            world.set_log(LogRange { start, end: if step < 21 { 1 } else { 2 } });
+
+            world.after(STEP_SECONDS);
+            assert!(!world.is_problem(), "{deletion_step} {step}");
+        }
+    }
+}
+
+#[test]
+fn a_record_that_arrives_with_a_backlog_does_not_inherit_the_age_of_a_deleted_one() {
+    for idle_steps in 1..PROBLEM_STEPS - 2 {
+        let mut world = World::with_records(1);
+        world.commit(0);
+        world.set_other(member("a"), 0, 0);
+        for _ in 0..=idle_steps {
+            world.after(STEP_SECONDS);
+        }
+
+        world.set_log(LogRange { start: 1, end: 2 });
+        for step in 0..100 {
+            world.set_other(member("a"), step, 1_000);
+            let row = world.after(STEP_SECONDS);
+            assert!(step == 0 || row.waited_ms == Some(0), "{idle_steps} {step}");
+        }
+    }
+}
+
+#[test]
+fn a_backlog_elsewhere_excuses_three_deletions_but_no_series() {
+    for (deletions, is_problem) in [(1, false), (3, false), (4, true)] {
+        let mut world = World::with_records(100);
+        world.commit(0);
+        for step in 0..50 {
+            world.log_start = (step / 10).min(deletions);
+            world.set_other(member("a"), step, 1_000);
+            let row = world.after(STEP_SECONDS);
+            assert!(is_problem || row.waited_ms == Some(0), "{deletions} {step}");
+        }
+        assert_eq!(world.is_problem(), is_problem, "{deletions}");
+    }
+}
