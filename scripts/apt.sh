@@ -69,6 +69,7 @@ missing_toolchains() {
         has_version 25 javac -version || printf '\n  JDK 25 or later: https://adoptium.net'
         has_version 3.10 mvn --version || printf '\n  Maven 3.10 or later: https://maven.apache.org'
         ;;
+      *) fail "there is no check for the toolchain '$toolchain'." ;;
     esac
   done
 }

@@ -6,16 +6,17 @@
 set -euo pipefail
 HERE="$(cd "$(dirname "${BASH_SOURCE[1]}")" && pwd)"
 FRAMEWORK="$(basename "$HERE")"
+CLONE="$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)"
 checksum() { cat "$@" | cksum | cut -d' ' -f1; }
 cache() { echo "${KLAMM_CACHE:-$HOME/.cache/klamm}/frameworks/$FRAMEWORK-$1"; }
 if [ -f "$HERE/pom.xml" ]; then
   JARS="$(cache "jars-$(checksum "$HERE/pom.xml")")"
   CLASSES="$(cache "classes-$(checksum "$HERE/pom.xml" "$HERE"/src/*.java)")"
 fi
-[ ! -f "$HERE/requirements.txt" ] || PYTHON="$(cache "python-$(checksum "$HERE/requirements.txt")")"
+[ ! -f "$HERE/requirements.txt" ] || PYTHON="$(cache "python-$(checksum "$HERE/requirements.txt" "$CLONE/.python-version")")"
 
 die() { echo "$FRAMEWORK: $*" >&2; exit 1; }
-need() { command -v "$1" >/dev/null || die "$1 is missing: please install a JDK of version 25 and Maven 3.10, or newer ones"; }
+need_toolchains() (cd "$CLONE" && source scripts/apt.sh && need_toolchains "$@")
 
 # once FOLDER FUNCTION: fills the folder unless an earlier run on this machine has; two at a time wait for each other.
 once() {
@@ -27,11 +28,12 @@ once() {
     touch "$1/.complete"
   )
 }
-fetch_jars() { need mvn; mvn -B -q -f "$HERE/pom.xml" dependency:copy-dependencies -DoutputDirectory="$JARS"; }
-compile() { need javac; javac --release 25 -Xlint:all,-serial,-processing,-classfile -Werror -proc:none -cp "$JARS/*" -d "$CLASSES" "$HERE"/src/*.java; }
+fetch_jars() { need_toolchains java; mvn -B -q -f "$HERE/pom.xml" dependency:copy-dependencies -DoutputDirectory="$JARS"; }
+compile() { need_toolchains java; javac --release 25 -Xlint:all,-serial,-processing,-classfile -Werror -proc:none -cp "$JARS/*" -d "$CLASSES" "$HERE"/src/*.java; }
 set_up_java() { once "$JARS" fetch_jars; once "$CLASSES" compile; }
 fetch_packages() {
-  python3 -m venv "$PYTHON"
+  need_toolchains pinned-python
+  (cd "$HERE" && "python$(cat "$CLONE/.python-version")" -m venv "$PYTHON")
   "$PYTHON/bin/pip" install -q --disable-pip-version-check --no-deps --only-binary :all: -r "$HERE/requirements.txt"
 }
 set_up_python() { once "$PYTHON" fetch_packages; }

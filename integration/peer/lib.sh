@@ -3,7 +3,6 @@
 set -euo pipefail
 HERE="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
 CACHE="${KLAMM_CACHE:-$HOME/.cache/klamm}/peer-$(cat "$HERE/pom.xml" "$HERE/Driver.java" | cksum | cut -d' ' -f1)${KAFKA_VERSION:+-$KAFKA_VERSION}"
-need() { command -v "$1" >/dev/null || { echo "peer: $1 is missing: please install a JDK of version 25 and Maven 3.10, or newer ones" >&2; exit 1; }; }
 # Without these the JVM warns on standard error when a library loads native code or uses sun.misc.Unsafe.
 JVM_ACCESS=(--enable-native-access=ALL-UNNAMED --sun-misc-unsafe-memory-access=allow)
 peer_java() { exec java "${JVM_ACCESS[@]}" ${KAFKA_HEAP_OPTS:--Xmx512M} ${PEER_JVM:--XX:+UseSerialGC -XX:TieredStopAtLevel=1} -Xshare:auto -Dlog4j2.configurationFile="$HERE/log4j2.xml" "$@"; }
