@@ -1,8 +1,8 @@
 //! Whether a group keeps moving past records that it has not processed.
 //!
 //! A consumer with `auto.offset.reset=latest` does so at each start until its first commit, and a share group whenever a
-//! record reaches the delivery limit. A consumer that hangs does so whenever retention deletes its next record. Such a group
-//! may have no lag, and no record that waits for long, although it processes none of them.
+//! record reaches the delivery limit. Such a group has no lag and no record that waits, although it fails on all of them.
+//! The same holds for a consumer that hangs while deletions keep emptying its partition.
 
 use serde::{Deserialize, Serialize};
 

@@ -9,7 +9,7 @@ use super::backlog::Backlog;
 use super::handover::{FailedConsumer, Handover};
 use super::losses::Losses;
 use super::origin::{FirstFetch, PositionOrigin, ReaderId, StartRule};
-use super::wait::Wait;
+use super::wait::Waits;
 use super::{LogRange, Now, Observation, PartitionLag, PositionCommit, SearchResult, UpdateNumber};
 use crate::NextRecord;
 use klamm_base::clock::MonotonicMs;
@@ -54,6 +54,8 @@ pub(super) struct TrackedPosition {
     losses: Losses,
     /// Start of the offsets before `next` that the group has skipped, until it is known whether they have a record.
     unsearched_skip: Option<Offset>,
+    /// End of the last skip. A consumer whose commit is before the log skips the offsets before it at each start.
+    skipped_until: Offset,
     /// Those of the last update, if it is a share group and the leader has responded.
     share_epochs: Option<ShareEpochs>,
     /// A share group has nothing to read before this offset, according to the partition's leader.
@@ -69,7 +71,7 @@ pub(super) struct TrackedPosition {
     last_age_ms: Option<i64>,
     /// The update in which it was last its turn.
     pub(super) search_turn: UpdateNumber,
-    wait: Wait,
+    waits: Waits,
     /// Time of the last update in which the group had moved.
     moved_ms: MonotonicMs,
 }
@@ -91,11 +93,18 @@ impl TrackedPosition {
         self.observed_ms = now.monotonic_ms;
 
         let offset_before = self.offset();
+        let commit_before = self.commit;
         self.take_commit(observation, group.previous_ms, now);
         let activity = group.share_activity.get(&observation.partition);
-        let written_after_ms = self.judge_move(offset_before, activity, now.monotonic_ms - group.previous_ms);
-        if observation.log.is_some_and(|log| log.start > self.next) && self.has_stable_record() {
-            self.lose_waiting_record();
+        let written_after_ms = if self.commit == commit_before && self.offset() < offset_before {
+            self.return_to_commit();
+            None
+        } else {
+            self.judge_move(offset_before, activity, now.monotonic_ms - group.previous_ms)
+        };
+
+        if observation.log.is_some_and(|log| self.loses_records_to(log)) {
+            self.waits.note_deletion(now.monotonic_ms);
         }
         self.take_share_activity(activity);
 
@@ -105,6 +114,20 @@ impl TrackedPosition {
             self.shown_ms = now.monotonic_ms;
         }
         written_after_ms
+    }
+
+    /// The member that had skipped from a deleted commit is gone. That is no reset, so its failures still count.
+    fn return_to_commit(&mut self) {
+        self.last_age_ms = None;
+        self.backlog = Backlog::default();
+        self.forget_searches();
+    }
+
+    /// True if the log's start has just passed offsets that the group may have had to read.
+    fn loses_records_to(&self, log: LogRange) -> bool {
+        let has_moved = self.log.is_some_and(|before| log.start > before.start);
+        let is_blocked = self.record.is_some_and(|record| record.is_unstable);
+        has_moved && self.offset().is_some() && log.start > self.next && !is_blocked
     }
 
     /// Tells progress from a skip. `interval_ms` is the time since the last update. Returns the same as [`Self::observe`].
@@ -163,13 +186,13 @@ impl TrackedPosition {
         let has_new_member =
             self.attendance.observe_owner(owner, idle_ms, group.previous_ms, now.monotonic_ms);
         if has_new_member {
-            self.wait.note_new_member(now.monotonic_ms);
+            self.waits.note_new_member();
         }
         self.attendance.observe_detached_members(group.detached_members, now.monotonic_ms);
 
         let is_present = owner.is_some_and(|owner| !owner.has_departed);
         if (was_assigned && is_present) || self.attendance.has_failed_consumer() {
-            self.wait.add(interval_ms);
+            self.waits.add(interval_ms);
         }
     }
 
@@ -206,10 +229,10 @@ impl TrackedPosition {
 
     /// The row's member has committed records, perhaps in another partition, that were written after this time.
     pub(super) fn excuse(&mut self, written_after_ms: MonotonicMs) {
-        self.wait.excuse(written_after_ms);
+        self.waits.excuse(written_after_ms);
 
         // A periodic job that works through a backlog is no crash loop.
-        if self.wait.has_begun_since(written_after_ms) {
+        if self.waits.has_begun_since(written_after_ms) {
             self.attendance.forget_failures();
         }
     }
@@ -233,7 +256,7 @@ impl TrackedPosition {
             topic: self.topic.to_string(),
             topic_id: partition.topic_id.as_u64_pair(),
             partition: partition.partition,
-            waited_ms: self.wait.duration_ms(),
+            waited_ms: self.waits.duration_ms(),
             expected_for_ms: expected_until_ms - now.monotonic_ms,
         })
     }
@@ -252,7 +275,7 @@ impl TrackedPosition {
         }
 
         self.attendance.inherit(handover.expected_until_ms(), consumer.loop_pause_ms, now.monotonic_ms);
-        self.wait.inherit(consumer.waited_ms);
+        self.waits.inherit(consumer.waited_ms);
         if let Some(series) = consumer.losses {
             self.losses = Losses::inherited(series, now.monotonic_ms);
         }
@@ -301,32 +324,32 @@ impl TrackedPosition {
 
     /// Forgets the wait and the failures at the previous position.
     fn start_afresh(&mut self) {
-        self.wait = Wait::default();
+        self.waits = Waits::default();
         self.moved_ms = self.observed_ms;
         self.attendance.forget_failures();
         self.losses = Losses::default();
         self.unsearched_skip = None;
+        self.skipped_until = 0;
         self.forget_searches();
     }
 
     /// A move past unprocessed offsets is no progress, so the wait continues with the next record. It is a loss unless the
     /// offsets are all markers and aborted records, which a search may have to tell.
     fn note_skip(&mut self) {
-        if self.has_stable_record() && self.offset() > Some(self.next) {
-            self.lose_waiting_record();
-        } else if self.attendance.is_attended() {
-            self.unsearched_skip.get_or_insert(self.next);
+        let skips_record = self.has_stable_record() && self.offset() > Some(self.next);
+        if skips_record {
+            self.waits.pass_to_next_record(self.observed_ms);
+        }
+
+        if self.attendance.is_attended() {
+            if skips_record && self.next >= self.skipped_until {
+                self.losses.note(self.observed_ms);
+            } else {
+                self.unsearched_skip.get_or_insert(self.next.max(self.skipped_until));
+            }
         }
         self.forget_searches();
-    }
-
-    /// The record at `next` was skipped or deleted. A group is blamed for that only if it had a consumer meanwhile.
-    fn lose_waiting_record(&mut self) {
-        if self.attendance.is_attended() || self.wait.had_consumer() {
-            self.losses.note(self.observed_ms);
-        }
-        self.wait.pass_to_next_record(self.observed_ms);
-        self.record = None;
+        self.skipped_until = self.skipped_until.max(self.next);
     }
 
     fn forget_searches(&mut self) {
@@ -344,6 +367,7 @@ impl TrackedPosition {
 
         let is_truncated = self.log.is_some_and(|before| log.end < before.end);
         if is_truncated {
+            self.skipped_until = self.skipped_until.min(log.end);
             self.forget_searches();
         }
         self.log = Some(log);
@@ -365,16 +389,16 @@ impl TrackedPosition {
             self.last_age_ms = self.age_ms(now);
         } else {
             self.last_age_ms = None;
-            self.wait = Wait::default();
+            self.waits.end(self.attendance.is_attended(), now.monotonic_ms);
             self.attendance.forget_starts();
         }
 
         // If the waiting record is deleted or skipped, the wait continues while a search looks for the next one.
         let awaits_search = self.is_log_current && self.is_behind() && self.record.is_none();
         if self.has_waiting_record() {
-            self.wait.observe_record(self.attendance.is_attended(), now.monotonic_ms);
+            self.waits.observe_record(now.monotonic_ms);
         } else if !awaits_search {
-            self.wait.suspend();
+            self.waits.suspend();
         }
 
         if self.is_log_current
@@ -469,10 +493,13 @@ impl TrackedPosition {
 
     /// Time for which a record has waited without progress, or for which the group has lost all of its records.
     pub(super) fn waited_ms(&self) -> Option<i64> {
-        let waited_ms =
-            (self.attendance.is_attended() && self.has_waiting_record()).then_some(self.wait.duration_ms());
         let losing_ms = self.losses.series(self.observed_ms).map(|series| series.duration_ms);
-        waited_ms.max(losing_ms)
+        if !self.attendance.is_attended() {
+            return losing_ms;
+        }
+
+        let waited_ms = self.has_waiting_record().then_some(self.waits.duration_ms());
+        waited_ms.max(self.waits.interrupted_for_ms(self.observed_ms)).max(losing_ms)
     }
 
     fn age_ms(&self, now: Now) -> Option<i64> {

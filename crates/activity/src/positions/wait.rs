@@ -1,90 +1,124 @@
 //! How long a group has left a partition's records unprocessed, and what excuses that.
 
-use super::STUCK_PROBLEM_MS;
+use super::losses::Losses;
 use klamm_base::clock::MonotonicMs;
 
-/// The wait of a row since its last progress.
+/// The waits of a row since its last progress.
 #[derive(Debug, Default)]
-pub(super) struct Wait {
+pub(super) struct Waits {
+    current: Wait,
+    interrupted: InterruptedWaits,
+}
+
+/// Lasts for as long as the group has something to read. If the waiting record is deleted, the next one takes its place.
+#[derive(Debug, Default)]
+struct Wait {
     /// Sum of the intervals in which the partition was attended and had a record to read.
     duration_ms: i64,
-    /// `None` if no record waits.
-    record: Option<WaitingRecord>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct WaitingRecord {
-    /// Time since which any member could have fetched it.
-    since_ms: MonotonicMs,
+    /// Time since which a record has been readable.
+    since_ms: Option<MonotonicMs>,
     /// The same time for the current member.
-    readable_since_ms: MonotonicMs,
-    /// True if the partition has been attended while it waited.
-    had_consumer: bool,
+    readable_since_ms: Option<MonotonicMs>,
+    successor: Option<Successor>,
+    has_deletion: bool,
 }
 
-impl WaitingRecord {
-    fn new(now_ms: MonotonicMs) -> Self {
-        Self { since_ms: now_ms, readable_since_ms: now_ms, had_consumer: false }
-    }
+/// The record that has replaced the first one of a wait. It may be much newer, so newer records elsewhere excuse its share
+/// of the wait. Later replacements get no such allowance, or steady retention would hide a hang.
+#[derive(Clone, Copy, Debug)]
+struct Successor {
+    since_ms: MonotonicMs,
+    inherited_ms: i64,
 }
 
-impl Wait {
+/// Waits that have ended because a deletion left nothing to read. Each may be too short to be reported.
+#[derive(Debug, Default)]
+struct InterruptedWaits {
+    losses: Losses,
+    /// Start of the current member's first one.
+    since_ms: Option<MonotonicMs>,
+}
+
+impl Waits {
     pub(super) fn duration_ms(&self) -> i64 {
-        self.duration_ms
+        self.current.duration_ms
     }
 
-    pub(super) fn had_consumer(&self) -> bool {
-        self.record.is_some_and(|record| record.had_consumer)
+    /// Time for which deletions have kept interrupting the wait. A new member is not blamed before one of its own waits is
+    /// interrupted: it may have been repaired, and have had nothing to commit.
+    pub(super) fn interrupted_for_ms(&self, now_ms: MonotonicMs) -> Option<i64> {
+        let series = self.interrupted.losses.series(now_ms)?;
+        self.interrupted.since_ms.map(|_| series.duration_ms)
     }
 
     pub(super) fn add(&mut self, interval_ms: i64) {
-        self.duration_ms = self.duration_ms.saturating_add(interval_ms);
+        self.current.duration_ms = self.current.duration_ms.saturating_add(interval_ms);
     }
 
     /// Continues what an earlier coordinator has seen.
     pub(super) fn inherit(&mut self, duration_ms: i64) {
-        self.duration_ms = self.duration_ms.max(duration_ms);
+        self.current.duration_ms = self.current.duration_ms.max(duration_ms);
     }
 
-    pub(super) fn observe_record(&mut self, is_attended: bool, now_ms: MonotonicMs) {
-        let record = self.record.get_or_insert(WaitingRecord::new(now_ms));
-        record.had_consumer |= is_attended;
+    pub(super) fn observe_record(&mut self, now_ms: MonotonicMs) {
+        self.current.since_ms.get_or_insert(now_ms);
+        self.current.readable_since_ms.get_or_insert(now_ms);
     }
 
     /// No record can be read at the moment. The wait continues when one can.
     pub(super) fn suspend(&mut self) {
-        self.record = None;
+        self.current.since_ms = None;
+        self.current.readable_since_ms = None;
+    }
+
+    /// The group has nothing left to read, although it has made no progress.
+    pub(super) fn end(&mut self, is_attended: bool, now_ms: MonotonicMs) {
+        let wait = std::mem::take(&mut self.current);
+        if !wait.has_deletion || !is_attended {
+            return;
+        }
+
+        self.interrupted.since_ms.get_or_insert(wait.readable_since_ms.unwrap_or(now_ms));
+        self.interrupted.losses.note(now_ms);
     }
 
     /// A new member may begin with any partition.
-    pub(super) fn note_new_member(&mut self, now_ms: MonotonicMs) {
-        if let Some(record) = &mut self.record {
-            record.readable_since_ms = now_ms;
-        }
+    pub(super) fn note_new_member(&mut self) {
+        self.current.readable_since_ms = None;
+        self.interrupted.since_ms = None;
     }
 
-    /// The waiting record was skipped or deleted. The next one continues the wait, but may have only just been written.
-    ///
-    /// So each loss lets progress in another partition excuse the wait again. If that keeps happening, the
-    /// [losses](super::losses) show that the group is stuck. A loss never ends a wait that is already reported.
+    /// Offsets that the group had yet to read were deleted.
+    pub(super) fn note_deletion(&mut self, now_ms: MonotonicMs) {
+        self.current.has_deletion = true;
+        self.pass_to_next_record(now_ms);
+    }
+
     pub(super) fn pass_to_next_record(&mut self, now_ms: MonotonicMs) {
-        let Some(record) = &mut self.record else { return };
-        if self.duration_ms < STUCK_PROBLEM_MS {
-            *record = WaitingRecord::new(now_ms);
-        } else {
-            record.had_consumer = false;
-        }
+        let inherited_ms = self.current.duration_ms;
+        self.current.successor.get_or_insert(Successor { since_ms: now_ms, inherited_ms });
     }
 
     /// The member has committed records, perhaps in another partition, that were written after this time.
     pub(super) fn excuse(&mut self, written_after_ms: MonotonicMs) {
-        if self.record.is_some_and(|record| written_after_ms <= record.readable_since_ms) {
-            self.duration_ms = 0;
+        let wait = &mut self.current;
+        if Some(written_after_ms) <= wait.readable_since_ms {
+            wait.duration_ms = 0;
+        }
+        if let Some(successor) = &mut wait.successor
+            && written_after_ms <= successor.since_ms
+        {
+            successor.inherited_ms = successor.inherited_ms.min(wait.duration_ms);
+            wait.duration_ms = successor.inherited_ms;
+        }
+
+        if Some(written_after_ms) <= self.interrupted.since_ms {
+            self.interrupted.losses = Losses::default();
         }
     }
 
-    /// True if a record waits, and did not yet do so before this time.
+    /// True if a record waits, and none did before this time.
     pub(super) fn has_begun_since(&self, at_ms: MonotonicMs) -> bool {
-        self.record.is_some_and(|record| at_ms <= record.since_ms)
+        Some(at_ms) <= self.current.since_ms
     }
 }

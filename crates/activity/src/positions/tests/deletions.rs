@@ -18,7 +18,7 @@ impl Turnover {
     fn all() -> Vec<Self> {
         let mut all = Vec::new();
         for record_period in [1, 3, 15, 60] {
-            for retention in [1, 2, 10, 19, 20, 21, 50] {
+            for retention in [0, 1, 2, 10, 19, 20, 21, 50] {
                 for deletion_period in [1, 10, 25] {
                     all.push(Self { record_period, retention, deletion_period });
                 }
@@ -33,10 +33,18 @@ impl Turnover {
         LogRange { start: end_at(last_deletion - self.retention), end: end_at(step) }
     }
 
-    /// Number of steps within which records have been deleted four times, over at least ten minutes.
-    fn series_steps(self) -> i64 {
-        let pause = self.record_period + self.deletion_period;
-        self.retention + self.deletion_period + (3 * pause).max(PROBLEM_STEPS + pause)
+    /// Number of steps within which a wait lasts ten minutes, or the log is emptied four times over ten minutes.
+    fn report_steps(self) -> i64 {
+        let emptyings: Vec<i64> = (1..1_000)
+            .filter(|step| {
+                let log = self.log_at(*step);
+                log.start == log.end && log.start > self.log_at(step - 1).start
+            })
+            .collect();
+        let Some(first) = emptyings.first() else { return PROBLEM_STEPS };
+
+        let last = emptyings[3..].iter().find(|step| **step >= first + PROBLEM_STEPS);
+        *last.expect("a series")
     }
 }
 
@@ -64,7 +72,15 @@ fn no_retention_hides_a_consumer_that_hangs() {
                 world.commit = commit;
                 world.fetches.insert(0, 0);
 
-                let due_step = turnover.series_steps();
+                // A backlog elsewhere excuses a wait for up to twice its age, and again after the first deletion.
+                let first_deletion_step =
+                    turnover.retention + turnover.deletion_period + turnover.record_period;
+                let excused_steps = match other {
+                    None => 0,
+                    Some((0, _)) => turnover.record_period + 2,
+                    Some((lag, _)) => first_deletion_step + 2 * lag,
+                };
+                let due_step = excused_steps + turnover.report_steps() + turnover.deletion_period;
                 for step in 0..due_step + 100 {
                     world.set_log(turnover.log_at(step));
                     if let Some((lag, kept)) = other {
@@ -89,7 +105,7 @@ fn a_consumer_that_hangs_is_stuck_after_it_has_left_the_group_even_if_its_log_is
     world.commit(0);
     world.is_connected = true;
     for step in 0..200 {
-        if step == 10 {
+        if step == 8 {
             world.owner = None;
         }
         world.set_log(turnover.log_at(step));
@@ -104,18 +120,35 @@ fn a_consumer_that_hangs_is_stuck_after_it_has_left_the_group_even_if_its_log_is
 }
 
 #[test]
+fn a_report_of_an_empty_partition_ends_when_its_consumer_is_stopped_or_replaced() {
+    let turnover = Turnover { record_period: 60, retention: 10, deletion_period: 1 };
+    for successor in [None, member("b")] {
+        let mut world = World::with_records(0);
+        world.commit(0);
+        for step in 0..200 {
+            world.set_log(turnover.log_at(step));
+            world.after(STEP_SECONDS);
+        }
+        assert!(world.is_problem());
+
+        world.owner = successor;
+        assert_eq!(world.after(STEP_SECONDS).waited_ms, None);
+    }
+}
+
+#[test]
 fn a_consumer_that_crashes_on_each_record_is_stuck_even_if_it_is_down_at_each_deletion() {
     let turnover = Turnover { record_period: 15, retention: 10, deletion_period: 1 };
     let mut world = World::with_records(0);
     world.commit(0);
     for step in 0..200 {
-        if step % 15 == 5 {
+        if (1..8).contains(&(step % 15)) {
             world.run_briefly("orders");
         }
         world.owner = None;
         world.set_log(turnover.log_at(step));
         world.after(STEP_SECONDS);
-        assert_eq!(world.is_problem(), step >= 55, "{step}");
+        assert!(step < 55 || step % 15 < 10 || world.is_problem(), "{step}");
     }
 }
 
@@ -138,7 +171,7 @@ fn no_retention_makes_a_consumer_stuck_that_commits_or_was_stopped() {
                 world.set_log(turnover.log_at(step));
                 world.after(STEP_SECONDS);
 
-                let may_be_stuck = hang_step < stop_step && step < 199;
+                let may_be_stuck = (hang_step..stop_step).contains(&step);
                 assert!(may_be_stuck || !world.is_problem(), "{turnover:?} {commit_period} {step}");
             }
         }
@@ -156,20 +189,6 @@ fn the_deletion_of_markers_and_aborted_records_is_no_loss() {
         world.slots[offset] = Slot::Nothing;
         world.log_start = world.end();
         assert_eq!(world.after(STEP_SECONDS).waited_ms, None);
-    }
-}
-
-#[test]
-fn a_deletion_does_not_end_a_report() {
-    let mut world = World::with_records(1);
-    world.commit(0);
-    for step in 0..100 {
-        if step == 50 {
-            world.set_log(LogRange { start: 1, end: 2 });
-        }
-        world.set_other(member("a"), step, step);
-        world.after(STEP_SECONDS);
-        assert!(step < 22 || world.is_problem(), "{step}");
     }
 }
 
@@ -228,7 +247,7 @@ fn the_successor_of_a_deleted_record_may_wait_for_a_backlog_of_its_own_age() {
 }
 
 #[test]
-fn a_record_that_arrives_with_a_backlog_does_not_inherit_the_age_of_a_deleted_one() {
+fn a_record_that_arrives_with_a_backlog_adds_nothing_to_the_wait_of_a_deleted_one() {
     for idle_steps in 1..PROBLEM_STEPS - 2 {
         let mut world = World::with_records(1);
         world.commit(0);
@@ -241,22 +260,35 @@ fn a_record_that_arrives_with_a_backlog_does_not_inherit_the_age_of_a_deleted_on
         for step in 0..100 {
             world.set_other(member("a"), step, 1_000);
             let row = world.after(STEP_SECONDS);
-            assert!(step == 0 || row.waited_ms == Some(0), "{idle_steps} {step}");
+            assert_eq!(row.waited_ms, Some((idle_steps + 1) * STEP_SECONDS * 1_000), "{idle_steps} {step}");
         }
     }
 }
 
 #[test]
-fn a_backlog_elsewhere_excuses_three_deletions_but_no_series() {
-    for (deletions, is_problem) in [(1, false), (3, false), (4, true)] {
-        let mut world = World::with_records(100);
+fn no_retention_ends_the_excuse_of_an_older_backlog() {
+    for turnover in Turnover::all() {
+        let mut world = World::with_records(0);
         world.commit(0);
-        for step in 0..50 {
-            world.log_start = (step / 10).min(deletions);
+        for step in 0..300 {
+            world.set_log(turnover.log_at(step));
             world.set_other(member("a"), step, 1_000);
             let row = world.after(STEP_SECONDS);
-            assert!(is_problem || row.waited_ms == Some(0), "{deletions} {step}");
+            assert!(row.waited_ms <= Some(0), "{turnover:?} {step}");
         }
-        assert_eq!(world.is_problem(), is_problem, "{deletions}");
+    }
+}
+
+#[test]
+fn deletions_do_not_delay_the_report_of_a_member_that_keeps_up_elsewhere() {
+    for deletion_period in 1..30 {
+        let mut world = World::with_records(1_000);
+        world.commit(0);
+        for step in 0..100 {
+            world.log_start = step / deletion_period;
+            world.set_other(member("a"), step, step);
+            world.after(STEP_SECONDS);
+            assert!(step < PROBLEM_STEPS + 2 || world.is_problem(), "{deletion_period} {step}");
+        }
     }
 }

@@ -91,6 +91,26 @@ fn a_crash_loop_that_skips_to_the_end_at_each_start_is_stuck() {
 }
 
 #[test]
+fn a_consumer_whose_commit_is_deleted_is_stuck_only_if_each_start_skips_new_records() {
+    for (new_slot, is_problem) in [(Some(Slot::Record), true), (Some(Slot::Nothing), false), (None, false)] {
+        let mut world = World::with_records(10);
+        world.commit(2);
+        world.log_start = 5;
+        for life in 0..20 {
+            world.start_at_the_end(&life.to_string());
+            world.after(5);
+            world.after(5);
+
+            world.owner = None;
+            world.slots.extend(new_slot);
+            world.after(60);
+            world.after(60);
+            assert!(life < 7 || world.is_problem() == is_problem, "{is_problem} {life}");
+        }
+    }
+}
+
+#[test]
 fn skips_no_longer_count_once_they_have_ended() {
     for (crashes, is_problem) in [(5, false), (100, true)] {
         let mut world = World::with_records(10);
