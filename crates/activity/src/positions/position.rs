@@ -88,7 +88,7 @@ impl TrackedPosition {
         group: GroupFacts<'_>,
         now: Now,
     ) -> Option<MonotonicMs> {
-        self.count_wait(observation, group, now);
+        let has_new_member = self.count_wait(observation, group, now);
         self.update = group.update;
         self.observed_ms = now.monotonic_ms;
 
@@ -105,6 +105,11 @@ impl TrackedPosition {
 
         if observation.log.is_some_and(|log| self.loses_records_to(log)) {
             self.waits.note_deletion(now.monotonic_ms);
+            self.attendance.note_deletion();
+        }
+        // If an update sees both, the deletion may have come first.
+        if has_new_member {
+            self.waits.note_new_member();
         }
         self.take_share_activity(activity);
 
@@ -175,8 +180,9 @@ impl TrackedPosition {
         self.share_epochs.zip(state_epoch).is_some_and(|(epochs, before)| epochs.state != before)
     }
 
-    /// Updates the attendance, and adds the time since the last update to the wait if a consumer was there for it.
-    fn count_wait(&mut self, observation: &Observation, group: GroupFacts<'_>, now: Now) {
+    /// Updates the attendance, and adds the time since the last update to the wait if a consumer was there for it. Returns
+    /// the same as [`Attendance::observe_owner`].
+    fn count_wait(&mut self, observation: &Observation, group: GroupFacts<'_>, now: Now) -> bool {
         let has_waited = self.has_waiting_record() && observation.log.is_some();
         let interval_ms = if has_waited { now.monotonic_ms - self.observed_ms } else { 0 };
         let was_assigned = self.attendance.is_assigned();
@@ -185,15 +191,13 @@ impl TrackedPosition {
         let idle_ms = self.idle_ms(observation);
         let has_new_member =
             self.attendance.observe_owner(owner, idle_ms, group.previous_ms, now.monotonic_ms);
-        if has_new_member {
-            self.waits.note_new_member();
-        }
         self.attendance.observe_detached_members(group.detached_members, now.monotonic_ms);
 
         let is_present = owner.is_some_and(|owner| !owner.has_departed);
         if (was_assigned && is_present) || self.attendance.has_failed_consumer() {
             self.waits.add(interval_ms);
         }
+        has_new_member
     }
 
     /// Time for which the group has at least had nothing to read or commit.
@@ -251,6 +255,7 @@ impl TrackedPosition {
             is_committed: self.commit.is_some(),
             loop_pause_ms: self.attendance.loop_pause_ms(),
             losses,
+            interruptions: self.waits.interruptions(now.monotonic_ms),
             share_state_epoch: self.share_epochs.map(|epochs| epochs.state),
             group: group_id.to_owned(),
             topic: self.topic.to_string(),
@@ -278,6 +283,11 @@ impl TrackedPosition {
         self.waits.inherit(consumer.waited_ms);
         if let Some(series) = consumer.losses {
             self.losses = Losses::inherited(series, now.monotonic_ms);
+        }
+
+        let is_replaced = self.attendance.is_assigned() && consumer.loop_pause_ms.is_none();
+        if let Some(series) = consumer.interruptions.filter(|_| !is_replaced) {
+            self.waits.inherit_interruptions(series, now.monotonic_ms);
         }
         self.settle(now);
     }
@@ -499,7 +509,8 @@ impl TrackedPosition {
         }
 
         let waited_ms = self.has_waiting_record().then_some(self.waits.duration_ms());
-        waited_ms.max(self.waits.interrupted_for_ms(self.observed_ms)).max(losing_ms)
+        let interrupted_ms = self.waits.interruptions(self.observed_ms).map(|series| series.duration_ms);
+        waited_ms.max(interrupted_ms).max(losing_ms)
     }
 
     fn age_ms(&self, now: Now) -> Option<i64> {

@@ -1,6 +1,6 @@
 //! How long a group has left a partition's records unprocessed, and what excuses that.
 
-use super::losses::Losses;
+use super::losses::{LossSeries, Losses};
 use klamm_base::clock::MonotonicMs;
 
 /// The waits of a row since its last progress.
@@ -44,11 +44,10 @@ impl Waits {
         self.current.duration_ms
     }
 
-    /// Time for which deletions have kept interrupting the wait. A new member is not blamed before one of its own waits is
+    /// `Some` if deletions keep interrupting the wait. A new member is not blamed before one of its own waits is
     /// interrupted: it may have been repaired, and have had nothing to commit.
-    pub(super) fn interrupted_for_ms(&self, now_ms: MonotonicMs) -> Option<i64> {
-        let series = self.interrupted.losses.series(now_ms)?;
-        self.interrupted.since_ms.map(|_| series.duration_ms)
+    pub(super) fn interruptions(&self, now_ms: MonotonicMs) -> Option<LossSeries> {
+        self.interrupted.since_ms.and(self.interrupted.losses.series(now_ms))
     }
 
     pub(super) fn add(&mut self, interval_ms: i64) {
@@ -58,6 +57,11 @@ impl Waits {
     /// Continues what an earlier coordinator has seen.
     pub(super) fn inherit(&mut self, duration_ms: i64) {
         self.current.duration_ms = self.current.duration_ms.max(duration_ms);
+    }
+
+    pub(super) fn inherit_interruptions(&mut self, series: LossSeries, now_ms: MonotonicMs) {
+        self.interrupted =
+            InterruptedWaits { losses: Losses::inherited(series, now_ms), since_ms: Some(now_ms) };
     }
 
     pub(super) fn observe_record(&mut self, now_ms: MonotonicMs) {
@@ -82,9 +86,10 @@ impl Waits {
         self.interrupted.losses.note(now_ms);
     }
 
-    /// A new member may begin with any partition.
+    /// A new member may begin with any partition, and has not missed what is already deleted.
     pub(super) fn note_new_member(&mut self) {
         self.current.readable_since_ms = None;
+        self.current.has_deletion = false;
         self.interrupted.since_ms = None;
     }
 

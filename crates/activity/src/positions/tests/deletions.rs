@@ -108,6 +108,9 @@ fn a_consumer_that_hangs_is_stuck_after_it_has_left_the_group_even_if_its_log_is
         if step == 8 {
             world.owner = None;
         }
+        if step == 100 {
+            world.move_coordinator();
+        }
         world.set_log(turnover.log_at(step));
         world.after(STEP_SECONDS);
 
@@ -121,34 +124,80 @@ fn a_consumer_that_hangs_is_stuck_after_it_has_left_the_group_even_if_its_log_is
 
 #[test]
 fn a_report_of_an_empty_partition_ends_when_its_consumer_is_stopped_or_replaced() {
+    // The fifth batch arrives in steps 240 and 241, and is deleted in steps 250 and 251.
     let turnover = Turnover { record_period: 60, retention: 10, deletion_period: 1 };
-    for successor in [None, member("b")] {
-        let mut world = World::with_records(0);
-        world.commit(0);
-        for step in 0..200 {
-            world.set_log(turnover.log_at(step));
-            world.after(STEP_SECONDS);
-        }
-        assert!(world.is_problem());
+    let log_at = |step: i64| {
+        let first = turnover.log_at(step);
+        let second = turnover.log_at(step - 1);
+        LogRange { start: first.start + second.start, end: first.end + second.end }
+    };
 
-        world.owner = successor;
-        assert_eq!(world.after(STEP_SECONDS).waited_ms, None);
+    for change_step in 235..255 {
+        for is_replaced in [false, true] {
+            let mut world = World::with_records(0);
+            world.commit(0);
+            for step in 1..change_step {
+                world.set_log(log_at(step));
+                world.after(STEP_SECONDS);
+            }
+            assert!(world.is_problem());
+
+            // The successor starts at the end of the log, and commits nothing.
+            world.set_log(log_at(change_step));
+            world.owner = member("b").filter(|_| is_replaced);
+            world.fetches.insert(world.seconds + 1, world.end());
+            let has_skipped = change_step >= 241;
+            for step in change_step..300 {
+                world.set_log(log_at(step));
+                world.after(STEP_SECONDS);
+
+                let has_own_deletion = is_replaced && !has_skipped && step >= 251;
+                assert_eq!(world.is_problem(), has_own_deletion, "{change_step} {is_replaced} {step}");
+            }
+        }
     }
 }
 
 #[test]
-fn a_consumer_that_crashes_on_each_record_is_stuck_even_if_it_is_down_at_each_deletion() {
-    let turnover = Turnover { record_period: 15, retention: 10, deletion_period: 1 };
-    let mut world = World::with_records(0);
-    world.commit(0);
-    for step in 0..200 {
-        if (1..8).contains(&(step % 15)) {
-            world.run_briefly("orders");
+fn a_consumer_that_crashes_on_each_record_until_it_is_deleted_is_stuck() {
+    let turnover = Turnover { record_period: 30, retention: 10, deletion_period: 1 };
+    for restart_steps in 1..=10 {
+        let mut world = World::with_records(0);
+        world.commit(0);
+        for step in 0..400 {
+            let log = turnover.log_at(step);
+            let is_restart = step % 30 > 0 && step % 30 % restart_steps == 0;
+            if log.start < log.end {
+                world.owner = None;
+                if is_restart {
+                    world.run_briefly("orders");
+                }
+            } else if is_restart && world.owner.is_none() {
+                world.owner = member(&format!("idle-{step}"));
+            }
+
+            world.set_log(log);
+            world.after(STEP_SECONDS);
+            assert!(step < 8 * 30 || world.is_problem(), "{restart_steps} {step}");
         }
-        world.owner = None;
-        world.set_log(turnover.log_at(step));
-        world.after(STEP_SECONDS);
-        assert!(step < 55 || step % 15 < 10 || world.is_problem(), "{step}");
+    }
+}
+
+#[test]
+fn restarts_while_a_log_is_empty_are_no_crash_loop() {
+    let mut world = World::with_records(1);
+    world.commit(0);
+    world.after(0);
+    world.log_start = 1;
+    for life in 0..10 {
+        world.owner = member(&life.to_string());
+        world.after(60);
+    }
+
+    world.owner = None;
+    world.slots.push(Slot::Record);
+    for _ in 0..30 {
+        assert_eq!(world.after(60).waited_ms, None);
     }
 }
 
