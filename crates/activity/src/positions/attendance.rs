@@ -82,8 +82,6 @@ pub(super) struct Attendance {
     starts: u32,
     started_ms: MonotonicMs,
     longest_pause_ms: i64,
-    /// Number of the starts that were followed by a deletion of their records.
-    failed_starts: u32,
 }
 
 impl Attendance {
@@ -158,7 +156,6 @@ impl Attendance {
         let pause_ms = now_ms - self.started_ms;
         if self.starts == 0 || pause_ms > PAUSE_MAX_MS {
             self.starts = 0;
-            self.failed_starts = 0;
             self.longest_pause_ms = 0;
         } else {
             self.longest_pause_ms = self.longest_pause_ms.max(pause_ms);
@@ -206,7 +203,6 @@ impl Attendance {
         self.expect_until(expected_until_ms);
         if let Some(pause_ms) = loop_pause_ms {
             self.starts = LOOP_STARTS;
-            self.failed_starts = LOOP_STARTS;
             self.started_ms = now_ms;
             self.longest_pause_ms = pause_ms.clamp(0, PAUSE_MAX_MS);
         }
@@ -216,20 +212,14 @@ impl Attendance {
         self.expected_until_ms = self.expected_until_ms.max(Some(until_ms));
     }
 
-    /// Records were deleted before the group has committed them, so its starts so far count even if nothing is left to read.
-    pub(super) fn note_deletion(&mut self) {
-        self.failed_starts = self.starts;
-    }
-
     /// The group has nothing to read, so its starts are no failures. It may still hang on a record that it has committed.
     pub(super) fn forget_starts(&mut self) {
-        self.starts = self.failed_starts;
+        self.starts = 0;
     }
 
     /// The group has made progress.
     pub(super) fn forget_failures(&mut self) {
         self.expected_until_ms = None;
         self.starts = 0;
-        self.failed_starts = 0;
     }
 }

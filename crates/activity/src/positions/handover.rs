@@ -35,8 +35,6 @@ pub struct FailedConsumer {
     pub loop_pause_ms: Option<i64>,
     /// Set if it keeps losing records.
     pub losses: Option<LossSeries>,
-    /// Set if deletions keep emptying its partition.
-    pub interruptions: Option<LossSeries>,
     pub share_state_epoch: Option<i32>,
 }
 

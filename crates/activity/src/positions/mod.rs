@@ -363,19 +363,15 @@ impl PositionTable {
                 let earliest_ms = progress.entry(member_of(observation)).or_insert(written_after_ms);
                 *earliest_ms = written_after_ms.min(*earliest_ms);
             }
-        }
-        rows.excuse_waits(&group.partitions, &progress, facts.previous_ms);
 
-        // The first sight of a commit counts as progress, which must not excuse what an earlier coordinator has seen.
-        for observation in &group.partitions {
             // A row without a commit would be forgotten again if the end of its log were unknown.
             if observation.log.is_some()
                 && let Some(handover) = self.handovers.take(&group.group_id, observation.partition)
-                && let Some(position) = rows.positions.get_mut(&observation.partition)
             {
                 position.inherit(&handover, now);
             }
         }
+        rows.excuse_waits(&group.partitions, &progress, facts.previous_ms);
         rows.positions.retain(|_, position| position.update == update);
 
         rows.update = update;

@@ -9,7 +9,7 @@ use super::backlog::Backlog;
 use super::handover::{FailedConsumer, Handover};
 use super::losses::Losses;
 use super::origin::{FirstFetch, PositionOrigin, ReaderId, StartRule};
-use super::wait::Waits;
+use super::wait::Wait;
 use super::{LogRange, Now, Observation, PartitionLag, PositionCommit, SearchResult, UpdateNumber};
 use crate::NextRecord;
 use klamm_base::clock::MonotonicMs;
@@ -71,9 +71,9 @@ pub(super) struct TrackedPosition {
     last_age_ms: Option<i64>,
     /// The update in which it was last its turn.
     pub(super) search_turn: UpdateNumber,
-    waits: Waits,
-    /// Time of the last update in which the group had moved.
-    moved_ms: MonotonicMs,
+    wait: Wait,
+    /// Time of the last update in which the group had moved, or had lost records to a deletion.
+    idle_since_ms: MonotonicMs,
 }
 
 impl TrackedPosition {
@@ -88,7 +88,7 @@ impl TrackedPosition {
         group: GroupFacts<'_>,
         now: Now,
     ) -> Option<MonotonicMs> {
-        let has_new_member = self.count_wait(observation, group, now);
+        self.count_wait(observation, group, now);
         self.update = group.update;
         self.observed_ms = now.monotonic_ms;
 
@@ -104,12 +104,8 @@ impl TrackedPosition {
         };
 
         if observation.log.is_some_and(|log| self.loses_records_to(log)) {
-            self.waits.note_deletion(now.monotonic_ms);
-            self.attendance.note_deletion();
-        }
-        // If an update sees both, the deletion may have come first.
-        if has_new_member {
-            self.waits.note_new_member();
+            self.wait.note_deletion(self.attendance.is_attended(), now.monotonic_ms);
+            self.idle_since_ms = now.monotonic_ms;
         }
         self.take_share_activity(activity);
 
@@ -180,9 +176,8 @@ impl TrackedPosition {
         self.share_epochs.zip(state_epoch).is_some_and(|(epochs, before)| epochs.state != before)
     }
 
-    /// Updates the attendance, and adds the time since the last update to the wait if a consumer was there for it. Returns
-    /// the same as [`Attendance::observe_owner`].
-    fn count_wait(&mut self, observation: &Observation, group: GroupFacts<'_>, now: Now) -> bool {
+    /// Updates the attendance, and adds the time since the last update to the wait if a consumer was there for it.
+    fn count_wait(&mut self, observation: &Observation, group: GroupFacts<'_>, now: Now) {
         let has_waited = self.has_waiting_record() && observation.log.is_some();
         let interval_ms = if has_waited { now.monotonic_ms - self.observed_ms } else { 0 };
         let was_assigned = self.attendance.is_assigned();
@@ -191,20 +186,22 @@ impl TrackedPosition {
         let idle_ms = self.idle_ms(observation);
         let has_new_member =
             self.attendance.observe_owner(owner, idle_ms, group.previous_ms, now.monotonic_ms);
+        if has_new_member {
+            self.wait.note_new_member();
+        }
         self.attendance.observe_detached_members(group.detached_members, now.monotonic_ms);
 
         let is_present = owner.is_some_and(|owner| !owner.has_departed);
         if (was_assigned && is_present) || self.attendance.has_failed_consumer() {
-            self.waits.add(interval_ms);
+            self.wait.add(interval_ms);
         }
-        has_new_member
     }
 
     /// Time for which the group has at least had nothing to read or commit.
     fn idle_ms(&self, observation: &Observation) -> i64 {
         let is_idle =
             self.commit == observation.commit && observation.log.is_some_and(|log| log.end <= self.next);
-        if is_idle { self.observed_ms - self.moved_ms } else { 0 }
+        if is_idle { self.observed_ms - self.idle_since_ms } else { 0 }
     }
 
     fn take_commit(&mut self, observation: &Observation, previous_ms: MonotonicMs, now: Now) {
@@ -233,10 +230,13 @@ impl TrackedPosition {
 
     /// The row's member has committed records, perhaps in another partition, that were written after this time.
     pub(super) fn excuse(&mut self, written_after_ms: MonotonicMs) {
-        self.waits.excuse(written_after_ms);
+        self.wait.excuse(written_after_ms);
+        if self.wait.has_lost_only_since(written_after_ms) {
+            self.losses = Losses::default();
+        }
 
         // A periodic job that works through a backlog is no crash loop.
-        if self.waits.has_begun_since(written_after_ms) {
+        if self.wait.has_begun_since(written_after_ms) {
             self.attendance.forget_failures();
         }
     }
@@ -255,13 +255,12 @@ impl TrackedPosition {
             is_committed: self.commit.is_some(),
             loop_pause_ms: self.attendance.loop_pause_ms(),
             losses,
-            interruptions: self.waits.interruptions(now.monotonic_ms),
             share_state_epoch: self.share_epochs.map(|epochs| epochs.state),
             group: group_id.to_owned(),
             topic: self.topic.to_string(),
             topic_id: partition.topic_id.as_u64_pair(),
             partition: partition.partition,
-            waited_ms: self.waits.duration_ms(),
+            waited_ms: self.wait.duration_ms(),
             expected_for_ms: expected_until_ms - now.monotonic_ms,
         })
     }
@@ -280,14 +279,9 @@ impl TrackedPosition {
         }
 
         self.attendance.inherit(handover.expected_until_ms(), consumer.loop_pause_ms, now.monotonic_ms);
-        self.waits.inherit(consumer.waited_ms);
+        self.wait.inherit(consumer.waited_ms);
         if let Some(series) = consumer.losses {
             self.losses = Losses::inherited(series, now.monotonic_ms);
-        }
-
-        let is_replaced = self.attendance.is_assigned() && consumer.loop_pause_ms.is_none();
-        if let Some(series) = consumer.interruptions.filter(|_| !is_replaced) {
-            self.waits.inherit_interruptions(series, now.monotonic_ms);
         }
         self.settle(now);
     }
@@ -334,8 +328,8 @@ impl TrackedPosition {
 
     /// Forgets the wait and the failures at the previous position.
     fn start_afresh(&mut self) {
-        self.waits = Waits::default();
-        self.moved_ms = self.observed_ms;
+        self.wait = Wait::default();
+        self.idle_since_ms = self.observed_ms;
         self.attendance.forget_failures();
         self.losses = Losses::default();
         self.unsearched_skip = None;
@@ -348,7 +342,7 @@ impl TrackedPosition {
     fn note_skip(&mut self) {
         let skips_record = self.has_stable_record() && self.offset() > Some(self.next);
         if skips_record {
-            self.waits.pass_to_next_record(self.observed_ms);
+            self.wait.pass_to_next_record(self.observed_ms);
         }
 
         if self.attendance.is_attended() {
@@ -399,16 +393,18 @@ impl TrackedPosition {
             self.last_age_ms = self.age_ms(now);
         } else {
             self.last_age_ms = None;
-            self.waits.end(self.attendance.is_attended(), now.monotonic_ms);
             self.attendance.forget_starts();
+            if self.wait.end(now.monotonic_ms) {
+                self.losses.note(now.monotonic_ms);
+            }
         }
 
         // If the waiting record is deleted or skipped, the wait continues while a search looks for the next one.
         let awaits_search = self.is_log_current && self.is_behind() && self.record.is_none();
         if self.has_waiting_record() {
-            self.waits.observe_record(now.monotonic_ms);
+            self.wait.observe_record(self.attendance.is_attended(), now.monotonic_ms);
         } else if !awaits_search {
-            self.waits.suspend();
+            self.wait.suspend();
         }
 
         if self.is_log_current
@@ -503,14 +499,10 @@ impl TrackedPosition {
 
     /// Time for which a record has waited without progress, or for which the group has lost all of its records.
     pub(super) fn waited_ms(&self) -> Option<i64> {
+        let waited_ms =
+            (self.attendance.is_attended() && self.has_waiting_record()).then_some(self.wait.duration_ms());
         let losing_ms = self.losses.series(self.observed_ms).map(|series| series.duration_ms);
-        if !self.attendance.is_attended() {
-            return losing_ms;
-        }
-
-        let waited_ms = self.has_waiting_record().then_some(self.waits.duration_ms());
-        let interrupted_ms = self.waits.interruptions(self.observed_ms).map(|series| series.duration_ms);
-        waited_ms.max(interrupted_ms).max(losing_ms)
+        waited_ms.max(losing_ms)
     }
 
     fn age_ms(&self, now: Now) -> Option<i64> {

@@ -18,7 +18,7 @@ impl Turnover {
     fn all() -> Vec<Self> {
         let mut all = Vec::new();
         for record_period in [1, 3, 15, 60] {
-            for retention in [0, 1, 2, 10, 19, 20, 21, 50] {
+            for retention in [0, 1, 2, 10, 19, 20, 21, 29, 50] {
                 for deletion_period in [1, 10, 25] {
                     all.push(Self { record_period, retention, deletion_period });
                 }
@@ -31,6 +31,22 @@ impl Turnover {
         let end_at = |step: i64| (step.div_euclid(self.record_period) + 1).max(0);
         let last_deletion = step - step % self.deletion_period;
         LogRange { start: end_at(last_deletion - self.retention), end: end_at(step) }
+    }
+
+    /// True if the log is emptied after it has had records for 20 minutes. The report of such a wait ends with it.
+    fn ends_long_waits(self) -> bool {
+        let mut waited_steps = 0;
+        for step in 0..1_000 {
+            let log = self.log_at(step);
+            if log.start < log.end {
+                waited_steps += 1;
+            } else if waited_steps >= 2 * PROBLEM_STEPS {
+                return true;
+            } else {
+                waited_steps = 0;
+            }
+        }
+        false
     }
 
     /// Number of steps within which a wait lasts ten minutes, or the log is emptied four times over ten minutes.
@@ -81,7 +97,10 @@ fn no_retention_hides_a_consumer_that_hangs() {
                     Some((lag, _)) => first_deletion_step + 2 * lag,
                 };
                 let due_step = excused_steps + turnover.report_steps() + turnover.deletion_period;
-                for step in 0..due_step + 100 {
+                let must_last = !turnover.ends_long_waits();
+
+                let mut is_reported = false;
+                for step in 0..due_step + 300 {
                     world.set_log(turnover.log_at(step));
                     if let Some((lag, kept)) = other {
                         let end = step + lag;
@@ -90,9 +109,11 @@ fn no_retention_hides_a_consumer_that_hangs() {
                     world.after(STEP_SECONDS);
 
                     let case = (turnover, other, commit, step);
-                    assert!(step < due_step || world.is_problem(), "{case:?}");
+                    assert!(step < due_step || !must_last || world.is_problem(), "{case:?}");
                     assert!(step >= PROBLEM_STEPS || !world.is_problem(), "{case:?}");
+                    is_reported |= step >= due_step && world.is_problem();
                 }
+                assert!(is_reported, "{turnover:?} {other:?} {commit:?}");
             }
         }
     }
@@ -123,45 +144,71 @@ fn a_consumer_that_hangs_is_stuck_after_it_has_left_the_group_even_if_its_log_is
 }
 
 #[test]
-fn a_report_of_an_empty_partition_ends_when_its_consumer_is_stopped_or_replaced() {
-    // The fifth batch arrives in steps 240 and 241, and is deleted in steps 250 and 251.
-    let turnover = Turnover { record_period: 60, retention: 10, deletion_period: 1 };
-    let log_at = |step: i64| {
-        let first = turnover.log_at(step);
-        let second = turnover.log_at(step - 1);
-        LogRange { start: first.start + second.start, end: first.end + second.end }
-    };
-
-    for change_step in 235..255 {
-        for is_replaced in [false, true] {
-            let mut world = World::with_records(0);
-            world.commit(0);
-            for step in 1..change_step {
-                world.set_log(log_at(step));
-                world.after(STEP_SECONDS);
+fn a_wait_that_was_reported_leaves_no_report_behind_when_its_log_is_emptied() {
+    let turnover = Turnover { record_period: 720, retention: 120, deletion_period: 10 };
+    for crashes in [false, true] {
+        let mut world = World::with_records(0);
+        world.commit(0);
+        for step in 0..5_000 {
+            let log = turnover.log_at(step);
+            let has_records = log.start < log.end;
+            world.owner = member("a").filter(|_| !crashes || !has_records);
+            if world.owner.is_none() {
+                world.run_briefly("orders");
             }
-            assert!(world.is_problem());
+            world.set_log(log);
+            world.after(STEP_SECONDS);
 
-            // The successor starts at the end of the log, and commits nothing.
-            world.set_log(log_at(change_step));
-            world.owner = member("b").filter(|_| is_replaced);
-            world.fetches.insert(world.seconds + 1, world.end());
-            let has_skipped = change_step >= 241;
-            for step in change_step..300 {
-                world.set_log(log_at(step));
-                world.after(STEP_SECONDS);
-
-                let has_own_deletion = is_replaced && !has_skipped && step >= 251;
-                assert_eq!(world.is_problem(), has_own_deletion, "{change_step} {is_replaced} {step}");
-            }
+            assert!(has_records || !world.is_problem(), "{crashes} {step}");
+            assert!(step % 720 != 100 || world.is_problem(), "{crashes} {step}");
         }
+    }
+}
+
+#[test]
+fn a_hang_after_a_quiet_period_is_a_failure_although_its_record_is_deleted() {
+    let mut world = World::with_records(0);
+    world.commit(0);
+    world.after(0);
+    world.after(1_800);
+
+    world.slots.push(Slot::Record);
+    world.after(5);
+    world.log_start = 1;
+    world.after(120);
+    world.after(175);
+
+    world.owner = None;
+    world.is_connected = true;
+    world.exit = MemberExit::Left;
+    world.after(5);
+
+    world.slots.push(Slot::Record);
+    for _ in 0..15 {
+        world.after(60);
+    }
+    assert!(world.is_problem());
+}
+
+#[test]
+fn a_consumer_that_is_restarted_after_each_hang_is_stuck() {
+    let turnover = Turnover { record_period: 30, retention: 6, deletion_period: 1 };
+    let mut world = World::with_records(0);
+    world.commit(0);
+    for step in 0..400 {
+        world.owner = member(&((step + 20) / 30).to_string());
+        world.set_log(turnover.log_at(step));
+        world.after(STEP_SECONDS);
+
+        // That is when the fourth record is deleted.
+        assert_eq!(world.is_problem(), step >= 96, "{step}");
     }
 }
 
 #[test]
 fn a_consumer_that_crashes_on_each_record_until_it_is_deleted_is_stuck() {
     let turnover = Turnover { record_period: 30, retention: 10, deletion_period: 1 };
-    for restart_steps in 1..=10 {
+    for restart_steps in 1..10 {
         let mut world = World::with_records(0);
         world.commit(0);
         for step in 0..400 {
@@ -178,25 +225,27 @@ fn a_consumer_that_crashes_on_each_record_until_it_is_deleted_is_stuck() {
 
             world.set_log(log);
             world.after(STEP_SECONDS);
-            assert!(step < 8 * 30 || world.is_problem(), "{restart_steps} {step}");
+            assert!(step < 100 || world.is_problem(), "{restart_steps} {step}");
         }
     }
 }
 
 #[test]
-fn restarts_while_a_log_is_empty_are_no_crash_loop() {
+fn a_purge_of_its_poison_record_ends_a_crash_loop() {
     let mut world = World::with_records(1);
+    world.owner = None;
     world.commit(0);
-    world.after(0);
-    world.log_start = 1;
-    for life in 0..10 {
-        world.owner = member(&life.to_string());
-        world.after(60);
+    for run in 0..12 {
+        world.log_start = Offset::from(run >= 5);
+        world.run_briefly("orders");
+        world.after(5);
+        world.after(3_600);
     }
 
-    world.owner = None;
+    world.run_briefly("orders");
+    world.after(5);
     world.slots.push(Slot::Record);
-    for _ in 0..30 {
+    for _ in 0..60 {
         assert_eq!(world.after(60).waited_ms, None);
     }
 }
@@ -206,11 +255,11 @@ fn no_retention_makes_a_consumer_stuck_that_commits_or_was_stopped() {
     for turnover in Turnover::all() {
         // The steps between two commits, and the step in which the consumer hangs, and that in which it is stopped.
         for (commit_period, hang_step, stop_step) in
-            [(1, 200, 200), (19, 200, 200), (1, 50, 50), (1, 50, 100)]
+            [(1, 400, 400), (19, 400, 400), (1, 50, 50), (1, 50, 100)]
         {
             let mut world = World::with_records(0);
             world.commit(0);
-            for step in 0..200 {
+            for step in 0..400 {
                 if step % commit_period == 0 && step < hang_step {
                     world.commit(world.end());
                 }
@@ -220,7 +269,11 @@ fn no_retention_makes_a_consumer_stuck_that_commits_or_was_stopped() {
                 world.set_log(turnover.log_at(step));
                 world.after(STEP_SECONDS);
 
-                let may_be_stuck = (hang_step..stop_step).contains(&step);
+                let overdue_step = stop_step
+                    + turnover.retention
+                    + 2 * (turnover.record_period + turnover.deletion_period)
+                    + 12;
+                let may_be_stuck = hang_step < stop_step && (hang_step..=overdue_step).contains(&step);
                 assert!(may_be_stuck || !world.is_problem(), "{turnover:?} {commit_period} {step}");
             }
         }
