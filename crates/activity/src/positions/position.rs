@@ -340,6 +340,8 @@ impl TrackedPosition {
     /// A move past unprocessed offsets is no progress, so the wait continues with the next record. It is a loss unless the
     /// offsets are all markers and aborted records, which a search may have to tell.
     fn note_skip(&mut self) {
+        self.wait.note_skip();
+
         let skips_record = self.has_stable_record() && self.offset() > Some(self.next);
         if skips_record {
             self.wait.pass_to_next_record(self.observed_ms);

@@ -16,6 +16,7 @@ pub(super) struct Wait {
     /// The same time for the current member.
     readable_since_ms: Option<MonotonicMs>,
     successor: Option<Successor>,
+    /// True if records were deleted since the last skip.
     has_deletion: bool,
     had_consumer: bool,
     /// Start of the first earlier wait that was a loss.
@@ -78,6 +79,11 @@ impl Wait {
         self.has_deletion = true;
         self.had_consumer |= is_attended;
         self.pass_to_next_record(now_ms);
+    }
+
+    /// A skip is a loss of its own, so the wait that it ends must not count as another.
+    pub(super) fn note_skip(&mut self) {
+        self.has_deletion = false;
     }
 
     pub(super) fn pass_to_next_record(&mut self, now_ms: MonotonicMs) {

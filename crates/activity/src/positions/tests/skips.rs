@@ -111,6 +111,24 @@ fn a_consumer_whose_commit_is_deleted_is_stuck_only_if_each_start_skips_new_reco
 }
 
 #[test]
+fn a_skip_after_a_deletion_is_one_loss() {
+    let mut world = World::with_records(0);
+    world.commit(0);
+    for outage in 1..=4 {
+        world.owner = None;
+        world.slots.extend([Slot::Record; 10]);
+        world.after(3_600);
+        world.log_start = world.end() - 5;
+        world.after(3_600);
+
+        world.start_at_the_end(&outage.to_string());
+        world.after(5);
+        world.after(5);
+        assert_eq!(world.is_problem(), outage == 4, "{outage}");
+    }
+}
+
+#[test]
 fn skips_no_longer_count_once_they_have_ended() {
     for (crashes, is_problem) in [(5, false), (100, true)] {
         let mut world = World::with_records(10);
