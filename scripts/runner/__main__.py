@@ -6,6 +6,7 @@ schedule the suites in other languages.
 
 import argparse
 import os
+import re
 import shutil
 import signal
 import sys
@@ -129,7 +130,9 @@ class Schedule:
 def run(schedule: Schedule, programs: Iterator[list[Test]], built: Path, options: argparse.Namespace) -> bool:
     selectors, is_live, klamm = options.selectors, options.live, (options.klamm or built).absolute()
     is_by_tier = all(selector in tiers.TIERS for selector in selectors)
-    logs = built.parents[1] / "test-logs" / ("-".join(selectors) if is_by_tier else "selected")
+    # Each selection has its own directory, so that `make sweep` and `make lifetime` can run side by side.
+    selection = "-".join(re.findall(r"\w+", " ".join(selectors)))[:100]
+    logs = built.parents[1] / "test-logs" / (selection if is_by_tier else f"selected-{selection}")
     shutil.rmtree(logs, ignore_errors=True)
     logs.mkdir(parents=True)
     # A core test that is run by name may be pointed at Apache Kafka.
