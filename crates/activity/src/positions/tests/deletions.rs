@@ -178,15 +178,9 @@ fn a_hang_after_a_quiet_period_is_a_failure_although_its_record_is_deleted() {
     world.after(120);
     world.after(175);
 
-    world.owner = None;
-    world.is_connected = true;
-    world.exit = MemberExit::Left;
-    world.after(5);
+    world.leave_but_stay_connected();
 
-    world.slots.push(Slot::Record);
-    for _ in 0..15 {
-        world.after(60);
-    }
+    world.let_a_new_record_wait();
     assert!(world.is_problem());
 }
 

@@ -117,6 +117,22 @@ impl World {
         self.table.note_starts(&GROUP.into(), starts.collect());
     }
 
+    /// The member "a" asks to leave, as it does after its poll timeout or when it unsubscribes.
+    fn leave_but_stay_connected(&mut self) {
+        self.owner = None;
+        self.is_connected = true;
+        self.exit = MemberExit::Left;
+        self.after(5);
+    }
+
+    /// A record arrives, and 15 minutes pass.
+    fn let_a_new_record_wait(&mut self) {
+        self.slots.push(Slot::Record);
+        for _ in 0..15 {
+            self.after(60);
+        }
+    }
+
     /// Another node becomes the coordinator, with what this one has told it.
     fn move_coordinator(&mut self) {
         let consumers = self.table.failed_consumers(self.now());
@@ -691,15 +707,9 @@ fn a_consumer_that_leaves_has_hung_only_if_its_poll_timeout_can_have_expired() {
         for _ in 0..quiet_seconds / 5 {
             world.after(5);
         }
-        world.owner = None;
-        world.is_connected = true;
-        world.exit = MemberExit::Left;
-        world.after(5);
+        world.leave_but_stay_connected();
 
-        world.slots.push(Slot::Record);
-        for _ in 0..15 {
-            world.after(60);
-        }
+        world.let_a_new_record_wait();
         assert_eq!(world.is_problem(), has_hung, "{case:?}");
     }
 }
@@ -717,19 +727,13 @@ fn a_consumer_that_hangs_on_a_committed_record_is_stuck_once_another_one_waits()
         world.set_other(member("a"), 6, 6);
         world.after(5);
         world.after(295);
-        world.owner = None;
         world.set_other(None, 6, 6);
-        world.is_connected = true;
-        world.exit = MemberExit::Left;
-        world.after(5);
+        world.leave_but_stay_connected();
         world.after(15);
 
         world.is_connected = !closes_first;
         world.after(60);
-        world.slots.push(Slot::Record);
-        for _ in 0..15 {
-            world.after(60);
-        }
+        world.let_a_new_record_wait();
         assert!(world.is_problem(), "{closes_first}");
     }
 }
