@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, AcknowledgeType, Consumer, KafkaError, ShareConsumer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
 from nodes import TIMEOUT, Node, until
 from scenes import diagnoses, empty_broker
 
@@ -263,6 +264,50 @@ def test_failures_outlast_a_coordinator_and_an_unsubscribed_consumer_is_none(pro
             assert node.request("/lab/clusters/shop/events", f"move-coordinator group={group}").status == 204
         until(stuck_groups, lambda found: found == {"hanging", "crashing"})
         assert forward(10) == {"hanging", "crashing"}
+
+
+@pytest.mark.parametrize("leader", [1, 2])
+def test_a_purge_between_two_checks_is_a_loss_unless_its_records_were_aborted(leader):
+    """The coordinator of each group is the leader in at most one of the two cases."""
+    with empty_broker() as lab_node, ExitStack() as stack:
+        settings = {"name": "shop", "nodes": 3, "keep": True}
+        created = json.loads(lab_node.request("/lab/clusters", json.dumps(settings)).text)
+        node = replace(lab_node, bootstrap=created["bootstrap_servers"])
+        admin = AdminClient(node.client_config())
+        producer = node.producer("shop", transactional_id="shop")
+        producer.init_transactions(TIMEOUT)
+
+        def write(topic: str, *, commits: bool) -> None:
+            producer.begin_transaction()
+            producer.produce(topic, "x")
+            assert producer.flush(TIMEOUT) == 0
+            (producer.commit_transaction if commits else producer.abort_transaction)(TIMEOUT)
+
+        def purge(topic: str, end: int) -> None:
+            # The marker is written after the producer gets its response.
+            until(lambda: consumer.get_watermark_offsets(TopicPartition(topic, 0), TIMEOUT)[1] == end)
+            for deletion in admin.delete_records([TopicPartition(topic, 0, end)]).values():
+                deletion.result(TIMEOUT)
+
+        # Each topic has a group of its name, which commits the first record and no other.
+        topics = {"committed": True, "aborted": False}
+        for topic in topics:
+            admin.create_topics([NewTopic(topic, 1, replica_assignment=[[leader]])])[topic].result(TIMEOUT)
+            write(topic, commits=True)
+
+            config = {"group.id": topic, "enable.auto.commit": False, "auto.offset.reset": "earliest"}
+            consumer = stack.enter_context(closing(Consumer({**node.client_config(), **config})))
+            consumer.subscribe([topic])
+            until(lambda consumer=consumer: consumer.poll(0.2) is not None)
+            consumer.commit(asynchronous=False)
+
+        for end in range(4, 18, 2):
+            for topic, commits in topics.items():
+                write(topic, commits=commits)
+                purge(topic, end)
+            assert node.request("/lab/clusters/shop/clock", "forward 300s").status == 200
+            stuck = re.findall(r"([\w-]+) at offset \d+ of", node.tool("doctor"))
+        assert stuck == ["committed"]
 
 
 def test_a_share_consumer_is_stuck_only_if_it_stops_acknowledging():

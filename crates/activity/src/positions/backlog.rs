@@ -2,18 +2,11 @@
 //!
 //! A member reads one partition after the other, but it gets to a waiting record before it processes much newer ones
 //! elsewhere. So progress in other partitions excuses a wait only for as long as it is on records that may be as old.
-//! Timestamps cannot tell that, as producers choose them.
 
 use super::LogRange;
+use super::growth::LogEndSample;
 use klamm_base::clock::MonotonicMs;
 use klamm_base::types::Offset;
-
-/// The end of the log at some time.
-#[derive(Clone, Copy, Debug)]
-struct LogEndSample {
-    offset: Offset,
-    at_ms: MonotonicMs,
-}
 
 /// Dates the records that follow an offset, as that moves through the log.
 #[derive(Clone, Copy, Debug, Default)]
@@ -45,13 +38,12 @@ pub(super) struct Backlog {
     in_log: DatedCursor,
     /// At the group's position, while that is among deleted records. Its member may have fetched them in time.
     deleted: Option<DatedCursor>,
-    log_start: Offset,
 }
 
 impl Backlog {
     /// A time after which the records were written that a move to this position commits.
-    pub(super) fn written_after_ms(&self, position: Offset) -> MonotonicMs {
-        let deleted = self.deleted.filter(|_| position <= self.log_start);
+    pub(super) fn written_after_ms(&self, position: Offset, log: Option<LogRange>) -> MonotonicMs {
+        let deleted = self.deleted.filter(|_| log.is_none_or(|log| position <= log.start));
         deleted.unwrap_or(self.in_log).done_until_ms.unwrap_or(MonotonicMs::MIN)
     }
 
@@ -62,7 +54,6 @@ impl Backlog {
 
     /// `next` is the offset before which the group has nothing to fetch.
     pub(super) fn observe(&mut self, position: Offset, next: Offset, log: LogRange, now_ms: MonotonicMs) {
-        self.log_start = log.start;
         self.in_log.move_to(next, log.end, now_ms);
 
         self.deleted.take_if(|_| position >= log.start);

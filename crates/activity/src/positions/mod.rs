@@ -12,6 +12,7 @@
 mod acknowledgements;
 mod attendance;
 mod backlog;
+mod growth;
 mod handover;
 mod losses;
 mod origin;
@@ -98,6 +99,20 @@ pub struct Observation {
     pub owner: Option<AssignedMember>,
     /// `None` if the leader has not responded.
     pub log: Option<LogRange>,
+    /// No aborted transaction reaches this offset. The leader is asked only if the group stands before the log.
+    pub aborted_below: Option<Offset>,
+}
+
+impl Observation {
+    /// A partition without a commit, before its leader is asked.
+    fn uncommitted(partition: TopicIdPartition, topic: Arc<str>, owner: Option<AssignedMember>) -> Self {
+        Self { partition, topic, commit: None, owner, log: None, aborted_below: None }
+    }
+
+    /// The offset of the commit, or the lowest one at which a group without a commit can stand.
+    pub fn lowest_position(&self) -> Offset {
+        self.commit.map_or(0, PositionCommit::position)
+    }
 }
 
 /// Current facts about a group.
@@ -322,8 +337,7 @@ impl PositionTable {
         }
 
         for (partition, topic) in remembered {
-            let topic = topic.into();
-            group.partitions.push(Observation { partition, topic, commit: None, owner: None, log: None });
+            group.partitions.push(Observation::uncommitted(partition, topic.into(), None));
         }
     }
 

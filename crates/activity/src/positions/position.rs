@@ -97,16 +97,15 @@ impl TrackedPosition {
         self.take_commit(observation, group.previous_ms, now);
         let activity = group.share_activity.get(&observation.partition);
         let written_after_ms = if self.commit == commit_before && self.offset() < offset_before {
-            self.return_to_commit();
+            // The member that had skipped from a deleted commit is gone. That is no reset, so its failures still count.
+            self.forget_ages();
+            self.forget_searches();
             None
         } else {
             self.judge_move(offset_before, activity, now.monotonic_ms - group.previous_ms)
         };
 
-        if observation.log.is_some_and(|log| self.loses_records_to(log)) {
-            self.wait.note_deletion(self.attendance.is_attended(), now.monotonic_ms);
-            self.idle_since_ms = now.monotonic_ms;
-        }
+        self.take_deletion(observation, now);
         self.take_share_activity(activity);
 
         self.take_log(observation.log, now);
@@ -117,18 +116,19 @@ impl TrackedPosition {
         written_after_ms
     }
 
-    /// The member that had skipped from a deleted commit is gone. That is no reset, so its failures still count.
-    fn return_to_commit(&mut self) {
-        self.last_age_ms = None;
-        self.backlog = Backlog::default();
-        self.forget_searches();
-    }
+    /// Tells the wait if the log's start has just passed a record that the group had to read.
+    fn take_deletion(&mut self, observation: &Observation, now: Now) {
+        let Some((log, before)) = observation.log.zip(self.log) else { return };
+        if log.start <= before.start.max(self.next) || self.offset().is_none() {
+            return;
+        }
+        self.idle_since_ms = now.monotonic_ms;
 
-    /// True if the log's start has just passed offsets that the group may have had to read.
-    fn loses_records_to(&self, log: LogRange) -> bool {
-        let has_moved = self.log.is_some_and(|before| log.start > before.start);
-        let is_blocked = self.record.is_some_and(|record| record.is_unstable);
-        has_moved && self.offset().is_some() && log.start > self.next && !is_blocked
+        // Offsets can be written and deleted before any search.
+        let has_no_aborts = observation.aborted_below.is_some_and(|offset| offset <= self.next);
+        if self.has_stable_record() || (self.record.is_none() && has_no_aborts) {
+            self.wait.note_deletion(self.attendance.is_attended(), now.monotonic_ms);
+        }
     }
 
     /// Tells progress from a skip. `interval_ms` is the time since the last update. Returns the same as [`Self::observe`].
@@ -149,7 +149,7 @@ impl TrackedPosition {
         }
 
         let new_position = self.offset().filter(|_| has_advanced);
-        let written_after_ms = new_position.map(|position| self.backlog.written_after_ms(position));
+        let written_after_ms = new_position.map(|position| self.backlog.written_after_ms(position, self.log));
         self.note_move_from(offset_before);
         written_after_ms
     }
@@ -320,10 +320,15 @@ impl TrackedPosition {
             return;
         }
         if self.offset() < offset_before {
-            self.last_age_ms = None;
-            self.backlog = Backlog::default();
+            self.forget_ages();
         }
         self.start_afresh();
+    }
+
+    /// The group has moved back to older records.
+    fn forget_ages(&mut self) {
+        self.last_age_ms = None;
+        self.backlog = Backlog::default();
     }
 
     /// Forgets the wait and the failures at the previous position.
@@ -374,6 +379,7 @@ impl TrackedPosition {
         let is_truncated = self.log.is_some_and(|before| log.end < before.end);
         if is_truncated {
             self.skipped_until = self.skipped_until.min(log.end);
+            self.wait.note_truncation();
             self.forget_searches();
         }
         self.log = Some(log);
@@ -393,6 +399,9 @@ impl TrackedPosition {
 
         if self.is_behind() {
             self.last_age_ms = self.age_ms(now);
+            if self.attendance.is_attended() {
+                self.wait.observe_offsets(self.next, log.end, now.monotonic_ms);
+            }
         } else {
             self.last_age_ms = None;
             self.attendance.forget_starts();

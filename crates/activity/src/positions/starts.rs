@@ -76,7 +76,7 @@ impl MemberStarts {
         for (partition, start) in departed {
             let topic = Arc::clone(&start.topic);
             let owner = Some(start.departed_member());
-            group.partitions.push(Observation { partition, topic, commit: None, owner, log: None });
+            group.partitions.push(Observation::uncommitted(partition, topic, owner));
         }
     }
 

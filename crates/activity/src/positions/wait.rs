@@ -1,7 +1,9 @@
 //! How long a group has left a partition's records unprocessed, and what excuses that.
 
 use super::STUCK_PROBLEM_MS;
+use super::growth::LogGrowth;
 use klamm_base::clock::MonotonicMs;
+use klamm_base::types::Offset;
 
 /// Duration from which a wait has been reported for long enough to raise an alert.
 const NOTICED_MS: i64 = 2 * STUCK_PROBLEM_MS;
@@ -15,6 +17,8 @@ pub(super) struct Wait {
     since_ms: Option<MonotonicMs>,
     /// The same time for the current member.
     readable_since_ms: Option<MonotonicMs>,
+    /// From the start of the wait until it has a successor.
+    growth: LogGrowth,
     successor: Option<Successor>,
     /// True if records were deleted since the last skip.
     has_deletion: bool,
@@ -23,11 +27,13 @@ pub(super) struct Wait {
     lost_since_ms: Option<MonotonicMs>,
 }
 
-/// The record that has replaced the first one of a wait. It may be much newer, so newer records elsewhere excuse its share
-/// of the wait. Later replacements get no such allowance, or steady retention would hide a hang.
+/// The record that waits in the place of the first one. It may be much newer, so newer records elsewhere excuse its share
+/// of the wait, until that is reported.
 #[derive(Clone, Copy, Debug)]
 struct Successor {
+    /// When the first record was replaced. No successor counts as newer, or steady retention would hide a hang.
     since_ms: MonotonicMs,
+    written_by_ms: MonotonicMs,
     inherited_ms: i64,
 }
 
@@ -43,6 +49,21 @@ impl Wait {
     /// Continues what an earlier coordinator has seen.
     pub(super) fn inherit(&mut self, duration_ms: i64) {
         self.duration_ms = self.duration_ms.max(duration_ms);
+    }
+
+    /// A consumer has the offsets from `next` to `end` left to read.
+    pub(super) fn observe_offsets(&mut self, next: Offset, end: Offset, now_ms: MonotonicMs) {
+        match &mut self.successor {
+            Some(successor) => {
+                successor.written_by_ms = self.growth.written_by_ms(next).unwrap_or(successor.since_ms);
+            }
+            None => self.growth.observe(end, now_ms),
+        }
+    }
+
+    /// Offsets may now be written a second time.
+    pub(super) fn note_truncation(&mut self) {
+        self.growth = LogGrowth::default();
     }
 
     pub(super) fn observe_record(&mut self, is_attended: bool, now_ms: MonotonicMs) {
@@ -74,7 +95,7 @@ impl Wait {
         self.readable_since_ms = None;
     }
 
-    /// Offsets that the group had yet to read were deleted.
+    /// A record that the group had yet to read was deleted.
     pub(super) fn note_deletion(&mut self, is_attended: bool, now_ms: MonotonicMs) {
         self.has_deletion = true;
         self.had_consumer |= is_attended;
@@ -87,7 +108,11 @@ impl Wait {
     }
 
     pub(super) fn pass_to_next_record(&mut self, now_ms: MonotonicMs) {
-        self.successor.get_or_insert(Successor { since_ms: now_ms, inherited_ms: self.duration_ms });
+        self.successor.get_or_insert(Successor {
+            since_ms: now_ms,
+            written_by_ms: now_ms,
+            inherited_ms: self.duration_ms,
+        });
     }
 
     /// The member has committed records, perhaps in another partition, that were written after this time.
@@ -97,7 +122,8 @@ impl Wait {
         }
 
         if let Some(successor) = &mut self.successor
-            && written_after_ms <= successor.since_ms
+            && written_after_ms <= successor.written_by_ms
+            && self.duration_ms < STUCK_PROBLEM_MS
         {
             successor.inherited_ms = successor.inherited_ms.min(self.duration_ms);
             self.duration_ms = successor.inherited_ms;

@@ -77,6 +77,11 @@ impl Partition {
         )
     }
 
+    /// An offset that no aborted transaction reaches. A deletion does not lower it.
+    pub fn aborted_below(&self) -> Offset {
+        self.inner.lock().producers.transactions.aborted_below
+    }
+
     /// Returns the aborted transactions with a marker at or above `from` and a first record below `to`, in
     /// the order of their markers.
     ///
@@ -88,7 +93,7 @@ impl Partition {
         to: Offset,
     ) -> Result<Vec<AbortedTransaction>, StorageError> {
         let mut found = Vec::new();
-        if from >= to || from >= self.inner.lock().producers.transactions.aborted_below {
+        if from >= to || from >= self.aborted_below() {
             return Ok(found);
         }
 

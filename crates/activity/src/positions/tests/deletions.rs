@@ -283,9 +283,46 @@ fn the_deletion_of_markers_and_aborted_records_is_no_loss() {
         assert_eq!(world.after(STEP_SECONDS).waited_ms, None);
 
         world.slots[offset] = Slot::Nothing;
+        world.aborted_below = Some(world.end());
         world.log_start = world.end();
         assert_eq!(world.after(STEP_SECONDS).waited_ms, None);
     }
+}
+
+#[test]
+fn offsets_that_no_update_has_seen_are_a_loss_only_if_the_leader_knows_that_none_was_aborted() {
+    for slot in [Slot::Record, Slot::Nothing] {
+        for is_told in [false, true] {
+            let mut world = World::with_records(2);
+            world.slots.fill(Slot::Nothing);
+            world.commit(2);
+            world.after(0);
+
+            for _ in 0..2 * PROBLEM_STEPS {
+                world.slots.extend([slot; 2]);
+                world.log_start = world.end();
+                let aborted_below = if slot == Slot::Record { 2 } else { world.end() };
+                world.aborted_below = is_told.then_some(aborted_below);
+                world.after(STEP_SECONDS);
+            }
+            assert_eq!(world.is_problem(), is_told && slot == Slot::Record, "{is_told}");
+        }
+    }
+}
+
+#[test]
+fn a_record_that_was_seen_is_a_loss_although_aborted_ones_are_deleted_with_it() {
+    let mut world = World::with_records(0);
+    world.commit(0);
+    for _ in 0..PROBLEM_STEPS {
+        world.slots.extend([Slot::Nothing, Slot::Record, Slot::Nothing]);
+        world.after(STEP_SECONDS);
+
+        world.log_start = world.end();
+        world.aborted_below = Some(world.end());
+        world.after(STEP_SECONDS);
+    }
+    assert!(world.is_problem());
 }
 
 #[test]
@@ -385,6 +422,65 @@ fn deletions_do_not_delay_the_report_of_a_member_that_keeps_up_elsewhere() {
             world.set_other(member("a"), step, step);
             world.after(STEP_SECONDS);
             assert!(step < PROBLEM_STEPS + 2 || world.is_problem(), "{deletion_period} {step}");
+        }
+    }
+}
+
+#[test]
+fn the_deletion_of_records_that_are_much_older_than_a_backlog_does_not_change_the_report() {
+    // The member is steadily behind in the other partition. From `first_step` on, this one gets a record in each step.
+    let reports = |lag: i64, first_step: i64, retention: i64, deletion_period: i64| {
+        let turnover = Turnover { record_period: 1, retention, deletion_period };
+        let mut world = World::with_records(0);
+        world.commit(0);
+
+        let mut reports = Vec::new();
+        for step in 0..first_step + 4 * lag + 2 * PROBLEM_STEPS {
+            if step >= first_step {
+                world.set_log(turnover.log_at(step - first_step));
+            }
+            world.set_other(member("a"), step, step + lag);
+            world.after(STEP_SECONDS);
+            reports.push(world.is_problem());
+        }
+        reports
+    };
+
+    for lag in [2, 10, 30] {
+        for first_step in lag..2 * lag {
+            let expected = reports(lag, first_step, 1_000, 1);
+            assert_eq!(expected.last(), Some(&true));
+
+            // A backlog excuses records of up to twice its age, and a successor can seem a few steps newer than it is.
+            for retention in 2 * lag + 8..2 * lag + PROBLEM_STEPS {
+                for deletion_period in [1, 10] {
+                    let is_same = reports(lag, first_step, retention, deletion_period) == expected;
+                    assert!(is_same, "{lag} {first_step} {retention} {deletion_period}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn each_successor_may_wait_for_a_backlog_of_its_own_age() {
+    // As above, but the record of step 21 is the third one, and the second is nearly as old as the first.
+    for deletion_step in 21..50 {
+        let mut world = World::with_records(1);
+        world.commit(0);
+        for step in 0..140 {
+            let (end, other_end) = match step {
+                0 => (1, 20),
+                1..10 => (2, 20),
+                10..21 => (2, 40),
+                _ => (3, 140),
+            };
+            world.set_other(member("a"), step, other_end);
+            let start = Offset::from(step >= deletion_step) + Offset::from(step >= deletion_step + 5);
+            world.set_log(LogRange { start, end });
+
+            world.after(STEP_SECONDS);
+            assert!(!world.is_problem(), "{deletion_step} {step}");
         }
     }
 }

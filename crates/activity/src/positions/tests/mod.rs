@@ -24,6 +24,7 @@ struct World {
     partition: TopicIdPartition,
     log_start: Offset,
     slots: Vec<Slot>,
+    aborted_below: Option<Offset>,
     has_leader: bool,
     has_time_to_search: bool,
     commit: Option<PositionCommit>,
@@ -68,6 +69,7 @@ impl World {
             partition: TopicIdPartition { topic_id: Default::default(), partition: 0 },
             log_start: 0,
             slots: vec![Slot::Record; count],
+            aborted_below: Some(0),
             has_leader: true,
             has_time_to_search: true,
             commit: None,
@@ -148,6 +150,7 @@ impl World {
             commit: Some(PositionCommit { offset: committed, done_after: 0 }),
             owner,
             log: Some(LogRange { start: 0, end }),
+            aborted_below: Some(0),
         });
     }
 
@@ -158,6 +161,7 @@ impl World {
             commit: self.commit,
             owner: self.owner.clone(),
             log: self.range(),
+            aborted_below: None,
         };
         let has_row = self.commit.is_some() || self.owner.is_some();
         let partitions = Vec::from_iter(has_row.then_some(observation).into_iter().chain(self.other.clone()));
@@ -204,6 +208,7 @@ impl World {
         self.table.add_remembered(&mut observation, now);
         for row in observation.partitions.iter_mut().filter(|row| row.partition == self.partition) {
             row.log = self.range();
+            row.aborted_below = self.aborted_below;
         }
         self.table.observe(update, observation, now);
         if let Some(other_group) = &self.other_group {

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use super::LEADER_TIMEOUT_MS;
 use crate::node::BrokerHandles;
 use crate::node::end_offsets::ask_leader;
-use klamm_activity::positions::{GroupObservation, LogRange, Observation, PositionCommit};
+use klamm_activity::positions::{GroupObservation, LogRange, Observation};
 use klamm_base::types::{NodeId, Offset, TopicIdPartition, TopicPartition};
 use klamm_client::offsets::{EARLIEST, LATEST};
 use klamm_metadata::MetadataImage;
@@ -61,7 +61,7 @@ fn own_range(broker: &BrokerHandles, of: TopicIdPartition) -> Option<LogRange> {
 }
 
 fn add_remote(partitions: &mut RemotePartitions, observation: &Observation) {
-    let position = observation.commit.map_or(0, PositionCommit::position);
+    let position = observation.lowest_position();
     let partition = partitions.entry(observation.partition).or_insert_with(|| {
         let topic = Arc::clone(&observation.topic);
         let name = TopicPartition { topic, partition: observation.partition.partition };
