@@ -3,7 +3,6 @@
 use std::error::Error;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
@@ -25,8 +24,6 @@ use klamm_lab::Lab;
 use klamm_metadata::command::NewTopic;
 use klamm_server::faults::FaultInjector;
 use klamm_server::logging::LogLevels;
-
-const PURGE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) fn serve(
     options: &Arguments,
@@ -87,7 +84,6 @@ pub(super) fn serve(
             startup.registry = Some(bound.await.map_err(|error| format!("--schema-registry: {error}"))?);
         }
 
-        tokio::spawn(purge_free_memory());
         let service = ServiceNotifier::start();
         startup.service = service.clone();
         if let Some(broker) = start(startup, has_lab, offers_registry).await? {
@@ -184,17 +180,6 @@ fn calibrate_metrics_clock() {
     // Without the thread, the broker's own recorder does it.
     let _ =
         std::thread::Builder::new().name("klamm-calibrate".to_owned()).spawn(|| drop(BrokerMetrics::new()));
-}
-
-/// mimalloc has no background thread: it returns free memory to the system only after many allocations, or when a thread
-/// exits. An idle broker has neither.
-async fn purge_free_memory() {
-    loop {
-        tokio::time::sleep(PURGE_INTERVAL).await;
-        let _ = std::thread::Builder::new()
-            .name("klamm-purge".to_owned())
-            .spawn(|| drop(std::hint::black_box(Box::new(0_u8))));
-    }
 }
 
 impl Settings {

@@ -3,5 +3,25 @@
 //! Every allocation calls functions that are compiled where the allocator is declared. This crate can be optimized when
 //! the root package is not. Only `main.rs` names it, so programs that embed klamm keep their own allocator.
 
+use std::thread;
+use std::time::Duration;
+
+/// Under load, free memory is fragmented, so a longer interval raises the peak RSS.
+const PURGE_INTERVAL: Duration = Duration::from_millis(500);
+
 // Also used by RocksDB. A small request costs a fifth less CPU than with the C library's allocator.
-klamm_base::linux_allocator!(mimalloc::MiMalloc);
+klamm_base::linux_allocator!(mimalloc::MiMalloc, purge: || mimalloc::collect(true));
+
+/// Starts a thread that returns free memory to the system. mimalloc does so only after many allocations, which an idle
+/// process does not make.
+pub fn purge_in_background() {
+    let Some(purge) = PURGE else { return };
+
+    // Without the thread, the process only keeps more memory.
+    let _ = thread::Builder::new().name("klamm-purge".to_owned()).spawn(move || {
+        loop {
+            thread::sleep(PURGE_INTERVAL);
+            purge();
+        }
+    });
+}

@@ -67,12 +67,17 @@ impl LimitedBroker {
         Connection::open(&self.bootstrap).expect("the broker serves")
     }
 
-    fn check_memory(&mut self) {
+    /// Anonymous resident memory.
+    fn resident_bytes(&self) -> usize {
         let status =
             fs::read_to_string(format!("/proc/{}/status", self.child.id())).expect("the broker runs");
         let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).expect("the broker runs");
         let kilobytes: usize = line.trim_end_matches("kB").trim().parse().expect("a number");
-        self.peak_bytes = self.peak_bytes.max(kilobytes << 10);
+        kilobytes << 10
+    }
+
+    fn check_memory(&mut self) {
+        self.peak_bytes = self.peak_bytes.max(self.resident_bytes());
         assert!(self.peak_bytes < LIMIT_BYTES, "the broker uses {} MB", self.peak_bytes >> 20);
     }
 
@@ -176,6 +181,26 @@ fn stalled_uploads_and_readers_of_one_record_fit_into_256_mb() {
     broker.produce(2, UPLOAD_BYTES);
     broker.consume(2);
     report(&format!("the broker used up to {} MB", broker.peak_bytes >> 20));
+}
+
+#[test]
+fn an_idle_broker_returns_the_memory_of_uploads_that_have_ended() {
+    const UPLOADS: usize = 30;
+
+    let broker = LimitedBroker::start(&[]);
+    let idle_bytes = broker.resident_bytes();
+    let added_uploads = || broker.resident_bytes().saturating_sub(idle_bytes) / UPLOAD_BYTES;
+
+    let mut uploads: Vec<_> = (0..UPLOADS).map(|_| StalledUpload::begin(&broker.bootstrap)).collect();
+    until("the uploads", PATIENCE, || {
+        uploads.retain_mut(StalledUpload::advance);
+        (added_uploads() > UPLOADS * 3 / 4).then_some(())
+    });
+
+    drop(uploads);
+    until("the return of the memory", Duration::from_secs(60), || {
+        (added_uploads() < UPLOADS / 4).then_some(())
+    });
 }
 
 #[test]

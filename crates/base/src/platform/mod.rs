@@ -48,11 +48,18 @@ pub use system::{
 };
 
 /// Makes a unit struct the global allocator on Linux. A macro, as only a program may choose its allocator.
+///
+/// It also defines `PURGE`, which has the given function where the allocator is used.
 #[macro_export]
 macro_rules! linux_allocator {
-    ($allocator:path) => {
+    ($allocator:path, purge: $purge:expr) => {
         #[cfg(target_os = "linux")]
         #[global_allocator]
         static ALLOCATOR: $allocator = $allocator;
+
+        #[cfg(target_os = "linux")]
+        const PURGE: Option<fn()> = Some($purge);
+        #[cfg(not(target_os = "linux"))]
+        const PURGE: Option<fn()> = None;
     };
 }
