@@ -52,9 +52,12 @@ pub struct Query {
     pub failed_consumers: Vec<FailedConsumer>,
     /// Share groups of which the node is to tell what it knows as a leader. Needs CLUSTER_ACTION.
     pub share_groups: Vec<String>,
-    /// Partitions for [`Report::aborted_below`], each with the two halves of its topic's id. Needs CLUSTER_ACTION.
-    pub aborts: Vec<((u64, u64), i32)>,
+    /// Partitions whose [`Report::committed_ends`] are wanted. Needs CLUSTER_ACTION.
+    pub partitions: Vec<QueriedPartition>,
 }
+
+/// The two halves of a topic id, and a partition.
+pub type QueriedPartition = ((u64, u64), i32);
 
 /// The two halves of a topic id, a partition, and an offset.
 pub type Place = ((u64, u64), i32, Offset);
@@ -96,8 +99,9 @@ pub struct Report {
     pub next_records: Vec<NextRecord>,
     /// One for each of `next_records`, from which they are separate as older nodes must be able to parse those.
     pub record_places: Vec<Option<RecordPlace>>,
-    /// For each wanted partition that the node has, an offset that no aborted transaction reaches. Empty from an older node.
-    pub aborted_below: Vec<Option<Offset>>,
+    /// For each wanted partition, the offset after the last record that the node knows to be committed, even if it was
+    /// deleted. Empty from an older node.
+    pub committed_ends: Vec<Option<Offset>>,
     /// Those of the wanted readers.
     pub first_fetches: Vec<FirstFetch>,
     /// One list for each of the wanted share groups; no list from an older node.

@@ -10,6 +10,7 @@ use std::time::Duration;
 const PURGE_INTERVAL: Duration = Duration::from_millis(500);
 
 // Also used by RocksDB. A small request costs a fifth less CPU than with the C library's allocator.
+// This defines `PURGE` too.
 klamm_base::linux_allocator!(mimalloc::MiMalloc, purge: || mimalloc::collect(true));
 
 /// Starts a thread that returns free memory to the system. mimalloc does so only after many allocations, which an idle

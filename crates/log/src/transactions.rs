@@ -148,6 +148,8 @@ pub struct PartitionTransactions {
     unreplicated: BTreeMap<Offset, Offset>,
     /// Upper bound of the markers of aborted transactions.
     pub(crate) aborted_below: Offset,
+    /// See [`Partition::committed_end`](crate::Partition::committed_end).
+    pub(crate) committed_end: Offset,
 }
 
 impl PartitionTransactions {
@@ -197,6 +199,11 @@ impl PartitionTransactions {
         ongoing.into_iter().chain(unreplicated).min()
     }
 
+    /// Notes a record that no abort can hide any more.
+    pub(crate) fn note_committed(&mut self, offset: Offset) {
+        self.committed_end = self.committed_end.max(offset + 1);
+    }
+
     /// Adds an entry to the index of aborted transactions.
     pub(crate) fn add_aborted(
         &mut self,
@@ -224,6 +231,7 @@ impl PartitionTransactions {
     pub fn truncate(&mut self, end: Offset, partition: PartitionId, ops: &mut WriteBatch) {
         self.ongoing.clear();
         self.unreplicated.retain(|_, marker| *marker < end);
+        self.committed_end = self.committed_end.min(end);
         if self.aborted_below > end {
             let entry = |last_offset| StoreKey::AbortedTransaction { partition, last_offset };
             ops.delete_range(&entry(end), &entry(Offset::MAX));

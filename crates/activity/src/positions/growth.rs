@@ -3,8 +3,8 @@
 use klamm_base::clock::MonotonicMs;
 use klamm_base::types::Offset;
 
-/// Samples are apart by this fraction of the time that they cover, so a year takes about a hundred.
-const SPAN_PER_PAUSE: i64 = 4;
+/// The pause before a sample is the time that the earlier ones cover, divided by this. A year takes about a hundred.
+const PAUSE_DIVISOR: i64 = 4;
 
 /// The end of the log at some time.
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +22,7 @@ pub(super) struct LogGrowth {
 impl LogGrowth {
     pub(super) fn observe(&mut self, end: Offset, now_ms: MonotonicMs) {
         let is_due = self.samples.first().zip(self.samples.last()).is_none_or(|(first, last)| {
-            end > last.offset && now_ms - last.at_ms > (last.at_ms - first.at_ms) / SPAN_PER_PAUSE
+            end > last.offset && now_ms - last.at_ms > (last.at_ms - first.at_ms) / PAUSE_DIVISOR
         });
         if is_due {
             self.samples.push(LogEndSample { offset: end, at_ms: now_ms });

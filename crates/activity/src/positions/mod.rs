@@ -99,14 +99,15 @@ pub struct Observation {
     pub owner: Option<AssignedMember>,
     /// `None` if the leader has not responded.
     pub log: Option<LogRange>,
-    /// No aborted transaction reaches this offset. The leader is asked only if the group stands before the log.
-    pub aborted_below: Option<Offset>,
+    /// The offset after the last record that the leader knows to be committed, which may have been deleted since. The
+    /// leader is asked only if the group stands before the log.
+    pub committed_end: Option<Offset>,
 }
 
 impl Observation {
     /// A partition without a commit, before its leader is asked.
     fn uncommitted(partition: TopicIdPartition, topic: Arc<str>, owner: Option<AssignedMember>) -> Self {
-        Self { partition, topic, commit: None, owner, log: None, aborted_below: None }
+        Self { partition, topic, commit: None, owner, log: None, committed_end: None }
     }
 
     /// The offset of the commit, or the lowest one at which a group without a commit can stand.

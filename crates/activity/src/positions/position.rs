@@ -116,7 +116,7 @@ impl TrackedPosition {
         written_after_ms
     }
 
-    /// Tells the wait if the log's start has just passed a record that the group had to read.
+    /// If the log's start has just passed the group, that ends its idle time, and may have cost it a record.
     fn take_deletion(&mut self, observation: &Observation, now: Now) {
         let Some((log, before)) = observation.log.zip(self.log) else { return };
         if log.start <= before.start.max(self.next) || self.offset().is_none() {
@@ -124,9 +124,8 @@ impl TrackedPosition {
         }
         self.idle_since_ms = now.monotonic_ms;
 
-        // Offsets can be written and deleted before any search.
-        let has_no_aborts = observation.aborted_below.is_some_and(|offset| offset <= self.next);
-        if self.has_stable_record() || (self.record.is_none() && has_no_aborts) {
+        // Only the leader knows of a record that was committed and deleted between two searches.
+        if self.has_stable_record() || observation.committed_end > Some(self.next) {
             self.wait.note_deletion(self.attendance.is_attended(), now.monotonic_ms);
         }
     }

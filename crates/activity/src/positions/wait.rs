@@ -17,7 +17,7 @@ pub(super) struct Wait {
     since_ms: Option<MonotonicMs>,
     /// The same time for the current member.
     readable_since_ms: Option<MonotonicMs>,
-    /// From the start of the wait until it has a successor.
+    /// Dates the successors. It has the ends of the log until the first record was replaced.
     growth: LogGrowth,
     successor: Option<Successor>,
     /// True if records were deleted since the last skip.
@@ -28,7 +28,7 @@ pub(super) struct Wait {
 }
 
 /// The record that waits in the place of the first one. It may be much newer, so newer records elsewhere excuse its share
-/// of the wait, until that is reported.
+/// of the wait.
 #[derive(Clone, Copy, Debug)]
 struct Successor {
     /// When the first record was replaced. No successor counts as newer, or steady retention would hide a hang.
@@ -121,6 +121,7 @@ impl Wait {
             self.duration_ms = 0;
         }
 
+        // Ever newer successors must not make a report come and go.
         if let Some(successor) = &mut self.successor
             && written_after_ms <= successor.written_by_ms
             && self.duration_ms < STUCK_PROBLEM_MS

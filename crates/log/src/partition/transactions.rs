@@ -77,9 +77,10 @@ impl Partition {
         )
     }
 
-    /// An offset that no aborted transaction reaches. A deletion does not lower it.
-    pub fn aborted_below(&self) -> Offset {
-        self.inner.lock().producers.transactions.aborted_below
+    /// The offset after the last record that is neither aborted nor in an open transaction, even if it was deleted since.
+    /// It covers only the batches that were appended since the log was loaded.
+    pub fn committed_end(&self) -> Offset {
+        self.inner.lock().producers.transactions.committed_end
     }
 
     /// Returns the aborted transactions with a marker at or above `from` and a first record below `to`, in
@@ -93,7 +94,7 @@ impl Partition {
         to: Offset,
     ) -> Result<Vec<AbortedTransaction>, StorageError> {
         let mut found = Vec::new();
-        if from >= to || from >= self.aborted_below() {
+        if from >= to || from >= self.inner.lock().producers.transactions.aborted_below {
             return Ok(found);
         }
 

@@ -414,6 +414,10 @@ impl ProducerStates {
         partition: PartitionId,
         ops: &mut WriteBatch,
     ) {
+        if !batch.is_transactional() && !batch.is_control() {
+            self.transactions.note_committed(base_offset + i64::from(batch.last_offset_delta()));
+        }
+
         let producer_id = batch.producer_id();
         if producer_id < 0 {
             return;
@@ -472,6 +476,9 @@ impl ProducerStates {
         ops: &mut WriteBatch,
     ) -> Bytes {
         let TransactionMarker { producer_id, producer_epoch, .. } = *marker;
+        // A marker with a new epoch makes the producer forget its batches.
+        let last_batch = self.by_id.get(&producer_id).and_then(|producer| producer.batches.back().copied());
+
         let producer = Self::get_or_create(&mut self.by_id, producer_id, producer_epoch, offset);
         producer.coordinator_epoch = marker.coordinator_epoch;
         producer.last_timestamp = timestamp;
@@ -486,7 +493,9 @@ impl ProducerStates {
             });
 
             let last_stable = self.transactions.end(first_offset, offset);
-            if !marker.is_commit {
+            if marker.is_commit {
+                self.transactions.note_committed(last_batch.map_or(first_offset, |batch| batch.last_offset));
+            } else {
                 let aborted =
                     AbortedTransaction { producer_id, first_offset, last_offset: offset, last_stable };
                 self.transactions.add_aborted(&aborted, partition, ops);

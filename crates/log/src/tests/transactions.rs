@@ -130,6 +130,38 @@ async fn read_committed_ends_before_the_first_open_transaction() {
 }
 
 #[tokio::test]
+async fn the_committed_end_follows_what_a_read_committed_consumer_gets() {
+    // A marker has the producer's epoch, or the next one.
+    for marker_epoch in [0, 1] {
+        for commits in [[false, false], [false, true], [true, false], [true, true]] {
+            for order in [[0, 1], [1, 0]] {
+                let world = World::new();
+                let partition = world.partition();
+                append(&partition, batch(2)).await;
+                write(&partition, 0, 0, 0, 2).await;
+                write(&partition, 1, 0, 0, 3).await;
+                write(&partition, 0, 0, 2, 2).await;
+                assert_eq!(partition.committed_end(), 2);
+
+                for (id, is_commit) in order.into_iter().zip(commits) {
+                    end(&partition, &marker(id, marker_epoch, is_commit)).await;
+                }
+                // These end transactions without records.
+                end(&partition, &marker(0, marker_epoch, true)).await;
+                end(&partition, &marker(2, marker_epoch, false)).await;
+
+                let (shown, _) = committed(&partition, 0, usize::MAX);
+                assert_eq!(
+                    Some(partition.committed_end() - 1),
+                    shown.last().copied(),
+                    "{commits:?} {order:?}"
+                );
+            }
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_read_returns_the_aborted_transactions_of_its_range() {
     let mut world = World::new();
     let partition = world.partition();

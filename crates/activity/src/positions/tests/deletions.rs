@@ -275,54 +275,34 @@ fn no_retention_makes_a_consumer_stuck_that_commits_or_was_stopped() {
 }
 
 #[test]
-fn the_deletion_of_markers_and_aborted_records_is_no_loss() {
-    let mut world = World::with_records(0);
-    world.commit(0);
-    for offset in 0..100 {
-        world.slots.push(Slot::Open);
-        assert_eq!(world.after(STEP_SECONDS).waited_ms, None);
+fn a_deletion_is_a_loss_if_a_search_or_the_leader_knows_of_a_committed_record() {
+    let batches: [&[Slot]; 3] =
+        [&[Slot::Record], &[Slot::Nothing], &[Slot::Nothing, Slot::Record, Slot::Nothing]];
+    for batch in batches {
+        // What an update sees of the batch before its deletion.
+        for seen in [&batch[..0], &[Slot::Open], batch] {
+            for has_committed_end in [false, true] {
+                let mut world = World::with_records(2);
+                world.has_committed_end = has_committed_end;
+                world.commit(2);
 
-        world.slots[offset] = Slot::Nothing;
-        world.aborted_below = Some(world.end());
-        world.log_start = world.end();
-        assert_eq!(world.after(STEP_SECONDS).waited_ms, None);
-    }
-}
+                for _ in 0..PROBLEM_STEPS {
+                    let start = world.slots.len();
+                    world.slots.extend(seen);
+                    world.after(STEP_SECONDS);
 
-#[test]
-fn offsets_that_no_update_has_seen_are_a_loss_only_if_the_leader_knows_that_none_was_aborted() {
-    for slot in [Slot::Record, Slot::Nothing] {
-        for is_told in [false, true] {
-            let mut world = World::with_records(2);
-            world.slots.fill(Slot::Nothing);
-            world.commit(2);
-            world.after(0);
+                    world.slots.truncate(start);
+                    world.slots.extend(batch);
+                    world.log_start = world.end();
+                    world.after(STEP_SECONDS);
+                }
 
-            for _ in 0..2 * PROBLEM_STEPS {
-                world.slots.extend([slot; 2]);
-                world.log_start = world.end();
-                let aborted_below = if slot == Slot::Record { 2 } else { world.end() };
-                world.aborted_below = is_told.then_some(aborted_below);
-                world.after(STEP_SECONDS);
+                let known = if has_committed_end { batch } else { seen };
+                let case = (batch, seen, has_committed_end);
+                assert_eq!(world.is_problem(), known.contains(&Slot::Record), "{case:?}");
             }
-            assert_eq!(world.is_problem(), is_told && slot == Slot::Record, "{is_told}");
         }
     }
-}
-
-#[test]
-fn a_record_that_was_seen_is_a_loss_although_aborted_ones_are_deleted_with_it() {
-    let mut world = World::with_records(0);
-    world.commit(0);
-    for _ in 0..PROBLEM_STEPS {
-        world.slots.extend([Slot::Nothing, Slot::Record, Slot::Nothing]);
-        world.after(STEP_SECONDS);
-
-        world.log_start = world.end();
-        world.aborted_below = Some(world.end());
-        world.after(STEP_SECONDS);
-    }
-    assert!(world.is_problem());
 }
 
 #[test]

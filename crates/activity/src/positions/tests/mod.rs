@@ -8,7 +8,7 @@ use super::*;
 const GROUP: &str = "billing";
 
 /// What an offset of the log holds.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 enum Slot {
     Record,
     /// Record in an open transaction.
@@ -24,7 +24,8 @@ struct World {
     partition: TopicIdPartition,
     log_start: Offset,
     slots: Vec<Slot>,
-    aborted_below: Option<Offset>,
+    /// False for a leader that cannot tell which of the deleted offsets were committed records.
+    has_committed_end: bool,
     has_leader: bool,
     has_time_to_search: bool,
     commit: Option<PositionCommit>,
@@ -69,7 +70,7 @@ impl World {
             partition: TopicIdPartition { topic_id: Default::default(), partition: 0 },
             log_start: 0,
             slots: vec![Slot::Record; count],
-            aborted_below: Some(0),
+            has_committed_end: true,
             has_leader: true,
             has_time_to_search: true,
             commit: None,
@@ -97,6 +98,11 @@ impl World {
 
     fn range(&self) -> Option<LogRange> {
         self.has_leader.then(|| LogRange { start: self.log_start, end: self.end() })
+    }
+
+    fn committed_end(&self) -> Option<Offset> {
+        let count = self.slots.iter().rposition(|slot| *slot == Slot::Record).map_or(0, |index| index + 1);
+        self.has_committed_end.then(|| Offset::try_from(count).expect("a short log"))
     }
 
     fn commit(&mut self, offset: Offset) {
@@ -150,7 +156,7 @@ impl World {
             commit: Some(PositionCommit { offset: committed, done_after: 0 }),
             owner,
             log: Some(LogRange { start: 0, end }),
-            aborted_below: Some(0),
+            committed_end: Some(end),
         });
     }
 
@@ -161,7 +167,7 @@ impl World {
             commit: self.commit,
             owner: self.owner.clone(),
             log: self.range(),
-            aborted_below: None,
+            committed_end: None,
         };
         let has_row = self.commit.is_some() || self.owner.is_some();
         let partitions = Vec::from_iter(has_row.then_some(observation).into_iter().chain(self.other.clone()));
@@ -208,7 +214,7 @@ impl World {
         self.table.add_remembered(&mut observation, now);
         for row in observation.partitions.iter_mut().filter(|row| row.partition == self.partition) {
             row.log = self.range();
-            row.aborted_below = self.aborted_below;
+            row.committed_end = self.committed_end();
         }
         self.table.observe(update, observation, now);
         if let Some(other_group) = &self.other_group {

@@ -101,9 +101,9 @@ async fn the_coordinator_learns_from_the_leader_what_is_left_and_shows_it_only_t
     assert_eq!(positions(&*client(&cluster, "eve", "other").await, coordinator).await, []);
 
     let topic_id = metadata.image().topics.get("t").unwrap().id.as_u64_pair();
-    let query = Query { aborts: vec![(topic_id, 0), (topic_id, 1)], ..Query::default() };
-    for (user, expected) in [(&admin, vec![Some(0), None]), (&bob, Vec::new())] {
-        assert_eq!(activity(user, leader, &query).await.unwrap().unwrap().aborted_below, expected);
+    let query = Query { partitions: vec![(topic_id, 0), (topic_id, 1)], ..Query::default() };
+    for (user, expected) in [(&admin, vec![Some(5), None]), (&bob, Vec::new())] {
+        assert_eq!(activity(user, leader, &query).await.unwrap().unwrap().committed_ends, expected);
     }
 
     let query = Query { readers: vec![ReaderId::of("app", "127.0.0.1")], ..Query::default() };

@@ -55,8 +55,8 @@ pub(in crate::api) async fn respond(context: &RequestContext, field: &[u8]) -> R
             report.record_places.push(result.place);
         }
     }
-    if !query.aborts.is_empty() && may_on_cluster(context, Operation::ClusterAction) {
-        report.aborted_below = lag::aborted_below_here(&context.broker, &query.aborts);
+    if !query.partitions.is_empty() && may_on_cluster(context, Operation::ClusterAction) {
+        report.committed_ends = lag::committed_ends_here(&context.broker, &query.partitions);
     }
     if !query.failed_consumers.is_empty() && may_on_cluster(context, Operation::ClusterAction) {
         lag::accept_handover(&context.broker, query.failed_consumers);

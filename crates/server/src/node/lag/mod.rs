@@ -3,8 +3,8 @@
 //! An update asks the coordinators on this broker and the partition leaders once, and leaves out those that do not
 //! respond in time. If it cannot read all next records within its budget, the rows take turns.
 
-mod aborts;
 mod acknowledgements;
+mod committed_ends;
 mod first_fetches;
 mod handover;
 mod observe;
@@ -23,8 +23,8 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::BrokerHandles;
-pub(crate) use aborts::aborted_below_here;
 pub(crate) use acknowledgements::{acknowledgements_here, note_acknowledgements};
+pub(crate) use committed_ends::committed_ends_here;
 pub(crate) use first_fetches::first_fetches_here;
 use handover::LastHandover;
 pub(crate) use handover::accept_handover;
@@ -293,7 +293,7 @@ async fn update_rows(
         broker.activity.lags.table.lock().add_remembered(group, now(broker));
     }
     ranges::add(broker, image, &mut observed.groups).await;
-    aborts::add(broker, image, &mut observed.groups).await;
+    committed_ends::add(broker, image, &mut observed.groups).await;
 
     let mut group_ids = Vec::new();
     for group in observed.groups {

@@ -110,7 +110,7 @@ fn observation(
             commit: claim.committed.map(|offset| PositionCommit { offset, done_after: 0 }),
             owner: claim.member.and_then(|index| owners.get(index)?.clone()),
             log: None,
-            aborted_below: None,
+            committed_end: None,
         });
     }
 

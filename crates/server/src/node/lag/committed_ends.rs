@@ -1,4 +1,4 @@
-//! Asks the leaders whether the deleted offsets that groups had yet to read may have been aborted.
+//! Asks the leaders whether the deleted offsets that groups had yet to read had any committed record.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use super::ranges::leader_of;
 use super::search::query_peer;
 use crate::node::BrokerHandles;
 use klamm_activity::positions::{GroupObservation, Observation};
-use klamm_activity::{QUERY_PLACES_MAX, Query};
+use klamm_activity::{QUERY_PLACES_MAX, QueriedPartition, Query};
 use klamm_base::types::{NodeId, Offset, TopicIdPartition};
 use klamm_metadata::MetadataImage;
 
@@ -31,7 +31,7 @@ pub(super) async fn add(broker: &BrokerHandles, image: &MetadataImage, groups: &
     let mut requests = Vec::new();
     for (leader, partitions) in &by_leader {
         for chunk in partitions.chunks(QUERY_PLACES_MAX) {
-            requests.push(async move { (chunk, aborted_below_on(broker, image, *leader, chunk).await) });
+            requests.push(async move { (chunk, committed_ends_on(broker, image, *leader, chunk).await) });
         }
     }
 
@@ -40,35 +40,36 @@ pub(super) async fn add(broker: &BrokerHandles, image: &MetadataImage, groups: &
         reported.extend(chunk.iter().zip(offsets));
     }
     for row in &mut rows {
-        row.aborted_below = reported.get(&row.partition).copied().flatten();
+        row.committed_end = reported.get(&row.partition).copied().flatten();
     }
 }
 
 /// Returns one entry for each partition, or none if the node does not tell.
-async fn aborted_below_on(
+async fn committed_ends_on(
     broker: &BrokerHandles,
     image: &MetadataImage,
     node: NodeId,
     partitions: &[TopicIdPartition],
 ) -> Vec<Option<Offset>> {
-    let aborts: Vec<_> = partitions.iter().map(|of| (of.topic_id.as_u64_pair(), of.partition)).collect();
+    let partitions: Vec<QueriedPartition> =
+        partitions.iter().map(|of| (of.topic_id.as_u64_pair(), of.partition)).collect();
     if node == broker.node_id {
-        return aborted_below_here(broker, &aborts);
+        return committed_ends_here(broker, &partitions);
     }
 
-    let query = Query { aborts, ..Query::default() };
-    query_peer(broker, image, node, &query).await.map(|report| report.aborted_below).unwrap_or_default()
+    let query = Query { partitions, ..Query::default() };
+    query_peer(broker, image, node, &query).await.map(|report| report.committed_ends).unwrap_or_default()
 }
 
-/// Responds to [`Query::aborts`].
-pub(crate) fn aborted_below_here(
+/// Responds to [`Query::partitions`].
+pub(crate) fn committed_ends_here(
     broker: &BrokerHandles,
-    partitions: &[((u64, u64), i32)],
+    partitions: &[QueriedPartition],
 ) -> Vec<Option<Offset>> {
     let mut offsets = Vec::new();
     for ((high, low), partition) in partitions {
         let log = broker.logs.get(Uuid::from_u64_pair(*high, *low), *partition);
-        offsets.push(log.map(|log| log.aborted_below()));
+        offsets.push(log.map(|log| log.committed_end()));
     }
     offsets
 }
