@@ -14,7 +14,7 @@ pub const CONSOLE_CLIENT_ID: &str = "klamm-console";
 pub const QUERY_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of groups in a query.
 pub const QUERY_GROUPS_MAX: usize = 200;
-/// Number of places that fit into a query.
+/// Number of places, or of partitions, that fit into a query.
 pub const QUERY_PLACES_MAX: usize = 750;
 /// Number of readers that fit into a query.
 pub const QUERY_READERS_MAX: usize = 3_000;

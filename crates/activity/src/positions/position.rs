@@ -125,7 +125,8 @@ impl TrackedPosition {
         self.idle_since_ms = now.monotonic_ms;
 
         // Only the leader knows of a record that was committed and deleted between two searches.
-        if self.has_stable_record() || observation.committed_end > Some(self.next) {
+        let leader_knows_record = observation.committed_end.is_some_and(|end| end > self.next);
+        if self.has_stable_record() || leader_knows_record {
             self.wait.note_deletion(self.attendance.is_attended(), now.monotonic_ms);
         }
     }

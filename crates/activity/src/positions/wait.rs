@@ -31,8 +31,9 @@ pub(super) struct Wait {
 /// of the wait.
 #[derive(Clone, Copy, Debug)]
 struct Successor {
-    /// When the first record was replaced. No successor counts as newer, or steady retention would hide a hang.
+    /// When the first record was replaced.
     since_ms: MonotonicMs,
+    /// When it was written at the latest. It is capped at `since_ms`, or steady retention would hide a hang.
     written_by_ms: MonotonicMs,
     inherited_ms: i64,
 }
@@ -51,7 +52,7 @@ impl Wait {
         self.duration_ms = self.duration_ms.max(duration_ms);
     }
 
-    /// A consumer has the offsets from `next` to `end` left to read.
+    /// Keeps the date of the successor, or the samples for it, current. The offsets from `next` to `end` are left to read.
     pub(super) fn observe_offsets(&mut self, next: Offset, end: Offset, now_ms: MonotonicMs) {
         match &mut self.successor {
             Some(successor) => {
@@ -121,10 +122,10 @@ impl Wait {
             self.duration_ms = 0;
         }
 
-        // Ever newer successors must not make a report come and go.
+        // Once the successors alone have waited too long, the next one must not end the report by being newer.
         if let Some(successor) = &mut self.successor
             && written_after_ms <= successor.written_by_ms
-            && self.duration_ms < STUCK_PROBLEM_MS
+            && self.duration_ms - successor.inherited_ms < STUCK_PROBLEM_MS
         {
             successor.inherited_ms = successor.inherited_ms.min(self.duration_ms);
             self.duration_ms = successor.inherited_ms;

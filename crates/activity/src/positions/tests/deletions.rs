@@ -464,3 +464,22 @@ fn each_successor_may_wait_for_a_backlog_of_its_own_age() {
         }
     }
 }
+
+#[test]
+fn each_commit_of_a_backlog_excuses_the_successor_although_the_whole_wait_is_a_problem_by_then() {
+    const COMMIT_PERIOD: i64 = 5;
+
+    let mut world = World::with_records(1);
+    world.commit(0);
+    world.set_other(member("a"), 0, 0);
+    for _ in 0..PROBLEM_STEPS - 2 {
+        world.after(STEP_SECONDS);
+    }
+
+    world.set_log(LogRange { start: 1, end: 2 });
+    for step in 0..100 {
+        world.set_other(member("a"), step / COMMIT_PERIOD, 1_000);
+        world.after(STEP_SECONDS);
+        assert!(step % COMMIT_PERIOD != 0 || !world.is_problem(), "{step}");
+    }
+}
