@@ -6,8 +6,8 @@
 use std::thread;
 use std::time::Duration;
 
-/// Under load, free memory is fragmented, so a longer interval raises the peak RSS.
-const PURGE_INTERVAL: Duration = Duration::from_millis(500);
+/// Under load, a longer interval raises the peak RSS, and a shorter one costs page faults for large requests.
+const PURGE_INTERVAL: Duration = Duration::from_secs(1);
 
 // Also used by RocksDB. A small request costs a fifth less CPU than with the C library's allocator.
 // This defines `PURGE` too.
