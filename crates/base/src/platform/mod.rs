@@ -47,19 +47,11 @@ pub use system::{
     read_cached, send_file,
 };
 
-/// Makes a unit struct the global allocator on Linux. A macro, as only a program may choose its allocator.
-///
-/// It also defines `PURGE`, which has the given function where the allocator is used.
+/// Compiles an item or a statement only on Linux. It is for the global allocator, which only a program may choose.
 #[macro_export]
-macro_rules! linux_allocator {
-    ($allocator:path, purge: $purge:expr) => {
+macro_rules! on_linux {
+    ($($code:tt)+) => {
         #[cfg(target_os = "linux")]
-        #[global_allocator]
-        static ALLOCATOR: $allocator = $allocator;
-
-        #[cfg(target_os = "linux")]
-        const PURGE: Option<fn()> = Some($purge);
-        #[cfg(not(target_os = "linux"))]
-        const PURGE: Option<fn()> = None;
+        $($code)+
     };
 }
