@@ -21,6 +21,17 @@ def lab(node: Node, path: str, line: str) -> int:
     return node.request(f"/lab/clusters/main/{path}", line).status
 
 
+def three_nodes(lab_node: Node, **more: object) -> Node:
+    """Creates the cluster "shop" in the lab."""
+    settings = {"name": "shop", "nodes": 3, "keep": True, **more}
+    created = json.loads(lab_node.request("/lab/clusters", json.dumps(settings)).text)
+    return replace(lab_node, bootstrap=created["bootstrap_servers"])
+
+
+def stuck_groups(node: Node) -> set[str]:
+    return set(re.findall(r"([\w-]+) at offset \d+ of", node.tool("doctor")))
+
+
 def exported(node: Node) -> tuple[dict[str, int], int]:
     """The lag of each group, and the number of problems that the alert on stuck groups sees."""
     text = node.request("/metrics").text
@@ -39,7 +50,7 @@ def assert_views(node: Node, lags: dict[str, int], failing: set[str], seconds: i
         if group not in failing or seconds >= 60:
             assert ("stuck_partition" in diagnoses(node, group)) == (group in failing), (group, seconds)
 
-    named = set(re.findall(r"([\w-]+) at offset \d+ of", node.tool("doctor")))
+    named = stuck_groups(node)
     assert named <= failing
     if seconds >= 600:
         assert (named, exported(node)[1]) == (failing, 1)
@@ -204,7 +215,7 @@ def test_a_consumer_that_hangs_before_its_first_commit_is_stuck_and_one_that_sto
 
         # The coordinator deletes empty groups without offsets.
         until(members, lambda found: found == {"static": 1})
-        until(lambda: re.findall(r"([\w-]+) at offset \d+ of", node.tool("doctor")), lambda named: named == ["hanging"])
+        until(lambda: stuck_groups(node), lambda named: named == {"hanging"})
         assert exported(node)[0]["hanging"] == node.get("/groups/hanging")["lag"] == 1
         assert "stuck_partition" in diagnoses(node, "hanging")
         assert node.get("/groups")["expired"] == ["hanging"]
@@ -218,19 +229,14 @@ def test_a_consumer_that_hangs_before_its_first_commit_is_stuck_and_one_that_sto
 def test_failures_outlast_a_coordinator_and_an_unsubscribed_consumer_is_none(protocol):
     with empty_broker() as lab_node, ExitStack() as stack:
         heartbeats = {"group.consumer.heartbeat.interval.ms": 300, "group.consumer.min.heartbeat.interval.ms": 300}
-        settings = {"name": "shop", "nodes": 3, "topics": ["orders:1"], "keep": True, "config": heartbeats}
-        created = json.loads(lab_node.request("/lab/clusters", json.dumps(settings)).text)
-        node = replace(lab_node, bootstrap=created["bootstrap_servers"])
+        node = three_nodes(lab_node, topics=["orders:1"], config=heartbeats)
         producer = node.producer("shop")
         producer.produce("orders", "x")
         assert producer.flush(TIMEOUT) == 0
 
-        def stuck_groups() -> set[str]:
-            return set(re.findall(r"([\w-]+) at offset \d+ of", node.tool("doctor")))
-
         def forward(seconds: int) -> set[str]:
             assert node.request("/lab/clusters/shop/clock", f"forward {seconds}s").status == 200
-            return stuck_groups()
+            return stuck_groups(node)
 
         def start(group: str, **more: object) -> Consumer:
             config = {"group.id": group, "client.id": group, "group.protocol": protocol, "enable.auto.commit": False}
@@ -242,7 +248,7 @@ def test_failures_outlast_a_coordinator_and_an_unsubscribed_consumer_is_none(pro
         def wait_until_empty(group: str) -> None:
             until(lambda: "Empty" in node.tool("consumer-groups", "--describe", "--state", "--group", group))
 
-        assert stuck_groups() == set()
+        assert stuck_groups(node) == set()
         unsubscribed = stack.enter_context(closing(start("unsubscribed")))
         forward(1)
         unsubscribed.unsubscribe()
@@ -258,7 +264,7 @@ def test_failures_outlast_a_coordinator_and_an_unsubscribed_consumer_is_none(pro
             start("crashing").close()
             forward(1)
             forward(450)
-        assert stuck_groups() == {"hanging", "crashing"}
+        assert stuck_groups(node) == {"hanging", "crashing"}
 
         for group in ("hanging", "crashing"):
             assert node.request("/lab/clusters/shop/events", f"move-coordinator group={group}").status == 204
@@ -270,9 +276,7 @@ def test_failures_outlast_a_coordinator_and_an_unsubscribed_consumer_is_none(pro
 def test_a_purge_between_two_checks_is_a_loss_unless_its_records_were_aborted(leader):
     """The coordinator of each group is the leader in at most one of the two cases."""
     with empty_broker() as lab_node, ExitStack() as stack:
-        settings = {"name": "shop", "nodes": 3, "keep": True}
-        created = json.loads(lab_node.request("/lab/clusters", json.dumps(settings)).text)
-        node = replace(lab_node, bootstrap=created["bootstrap_servers"])
+        node = three_nodes(lab_node)
         admin = AdminClient(node.client_config())
         producer = node.producer("shop", transactional_id="shop")
         producer.init_transactions(TIMEOUT)
@@ -306,8 +310,8 @@ def test_a_purge_between_two_checks_is_a_loss_unless_its_records_were_aborted(le
                 write(topic, commits=commits)
                 purge(topic, end)
             assert node.request("/lab/clusters/shop/clock", "forward 300s").status == 200
-            stuck = re.findall(r"([\w-]+) at offset \d+ of", node.tool("doctor"))
-        assert stuck == ["committed"]
+            stuck = stuck_groups(node)
+        assert stuck == {"committed"}
 
 
 def test_a_share_consumer_is_stuck_only_if_it_stops_acknowledging():
@@ -353,10 +357,7 @@ def test_a_share_consumer_is_stuck_only_if_it_stops_acknowledging():
 def test_crash_loops_that_lose_their_records_are_stuck():
     """One consumer skips to the end at each start, and the records of another reach the delivery limit."""
     with empty_broker() as lab_node:
-        topics = ["jobs:3", "orders:1"]
-        settings = {"name": "shop", "nodes": 3, "topics": topics, "keep": True}
-        created = json.loads(lab_node.request("/lab/clusters", json.dumps(settings)).text)
-        node = replace(lab_node, bootstrap=created["bootstrap_servers"])
+        node = three_nodes(lab_node, topics=["jobs:3", "orders:1"])
         producer = node.producer("shop")
         for group in ("healthy", "rejecting", "releasing"):
             config = "share.auto.offset.reset=earliest,share.delivery.count.limit=2"
@@ -368,7 +369,7 @@ def test_crash_loops_that_lose_their_records_are_stuck():
 
         def forward(seconds: int) -> set[str]:
             assert node.request("/lab/clusters/shop/clock", f"forward {seconds}s").status == 200
-            return set(re.findall(r"([\w-]+) at offset \d+ of", node.tool("doctor")))
+            return stuck_groups(node)
 
         def run_with_latest() -> None:
             config = {"group.id": "skipping", "client.id": "skipping", "enable.auto.commit": False}

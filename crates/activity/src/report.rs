@@ -20,7 +20,7 @@ pub const QUERY_PLACES_MAX: usize = 750;
 pub const QUERY_READERS_MAX: usize = 3_000;
 /// Number of first fetches after which a report takes those of no further connection.
 pub const FIRST_FETCHES_MAX: usize = 50_000;
-/// Maximum size of a report in JSON, without its positions, first fetches and acknowledgements, of which a part would be wrong.
+/// Maximum size of a report in JSON, without its positions and what it tells as a leader, of which a part would be wrong.
 pub const REPORT_BYTES_MAX: usize = 1_000_000;
 /// Maximum number of clients in a report.
 pub const CLIENTS_MAX: usize = 1_000;
@@ -54,6 +54,13 @@ pub struct Query {
     pub share_groups: Vec<String>,
     /// Partitions whose [`Report::committed_ends`] are wanted. Needs CLUSTER_ACTION.
     pub partitions: Vec<QueriedPartition>,
+}
+
+impl Query {
+    /// True if it asks for what the node knows as a leader: committed ends, first fetches or acknowledgements.
+    pub fn is_for_leader(&self) -> bool {
+        !self.partitions.is_empty() || !self.readers.is_empty() || !self.share_groups.is_empty()
+    }
 }
 
 /// The two halves of a topic id, and a partition.

@@ -342,6 +342,14 @@ impl PositionTable {
         }
     }
 
+    /// True if [`Self::observe`] may use [`Observation::committed_end`]: the row is before its log, whose start is new.
+    pub fn needs_committed_end(&self, group_id: &str, row: &Observation) -> bool {
+        let Some(log) = row.log.filter(|log| row.lowest_position() < log.start) else { return false };
+
+        let position = self.groups.get(group_id).and_then(|rows| rows.positions.get(&row.partition));
+        position.and_then(TrackedPosition::log_start).is_none_or(|known_start| known_start < log.start)
+    }
+
     /// Replaces the rows of a group. Those that remain keep their history.
     pub fn observe(&mut self, update: UpdateNumber, mut group: GroupObservation, now: Now) {
         if group.is_of_console_consumer() {

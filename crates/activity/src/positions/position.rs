@@ -116,6 +116,11 @@ impl TrackedPosition {
         written_after_ms
     }
 
+    /// The start of the log at the last update.
+    pub(super) fn log_start(&self) -> Option<Offset> {
+        self.log.map(|log| log.start)
+    }
+
     /// If the log's start has just passed the group, that ends its idle time, and may have cost it a record.
     fn take_deletion(&mut self, observation: &Observation, now: Now) {
         let Some((log, before)) = observation.log.zip(self.log) else { return };
@@ -230,7 +235,7 @@ impl TrackedPosition {
 
     /// The row's member has committed records, perhaps in another partition, that were written after this time.
     pub(super) fn excuse(&mut self, written_after_ms: MonotonicMs) {
-        self.wait.excuse(written_after_ms);
+        self.wait.excuse(written_after_ms, self.next);
         if self.wait.has_lost_only_since(written_after_ms) {
             self.losses = Losses::default();
         }
@@ -400,7 +405,7 @@ impl TrackedPosition {
         if self.is_behind() {
             self.last_age_ms = self.age_ms(now);
             if self.attendance.is_attended() {
-                self.wait.observe_offsets(self.next, log.end, now.monotonic_ms);
+                self.wait.observe_log_end(log.end, now.monotonic_ms);
             }
         } else {
             self.last_age_ms = None;

@@ -33,8 +33,6 @@ pub(super) struct Wait {
 struct Successor {
     /// When the first record was replaced.
     since_ms: MonotonicMs,
-    /// When it was written at the latest. It is capped at `since_ms`, or steady retention would hide a hang.
-    written_by_ms: MonotonicMs,
     inherited_ms: i64,
 }
 
@@ -52,13 +50,10 @@ impl Wait {
         self.duration_ms = self.duration_ms.max(duration_ms);
     }
 
-    /// Keeps the date of the successor, or the samples for it, current. The offsets from `next` to `end` are left to read.
-    pub(super) fn observe_offsets(&mut self, next: Offset, end: Offset, now_ms: MonotonicMs) {
-        match &mut self.successor {
-            Some(successor) => {
-                successor.written_by_ms = self.growth.written_by_ms(next).unwrap_or(successor.since_ms);
-            }
-            None => self.growth.observe(end, now_ms),
+    /// The samples end when the first record is replaced, or steady retention would hide a hang.
+    pub(super) fn observe_log_end(&mut self, end: Offset, now_ms: MonotonicMs) {
+        if self.successor.is_none() {
+            self.growth.observe(end, now_ms);
         }
     }
 
@@ -109,22 +104,19 @@ impl Wait {
     }
 
     pub(super) fn pass_to_next_record(&mut self, now_ms: MonotonicMs) {
-        self.successor.get_or_insert(Successor {
-            since_ms: now_ms,
-            written_by_ms: now_ms,
-            inherited_ms: self.duration_ms,
-        });
+        self.successor.get_or_insert(Successor { since_ms: now_ms, inherited_ms: self.duration_ms });
     }
 
-    /// The member has committed records, perhaps in another partition, that were written after this time.
-    pub(super) fn excuse(&mut self, written_after_ms: MonotonicMs) {
+    /// The member has committed records, perhaps in another partition, that were written after this time. The record
+    /// that waits is at `next`.
+    pub(super) fn excuse(&mut self, written_after_ms: MonotonicMs, next: Offset) {
         if Some(written_after_ms) <= self.readable_since_ms {
             self.duration_ms = 0;
         }
 
         // Once the successors alone have waited too long, the next one must not end the report by being newer.
         if let Some(successor) = &mut self.successor
-            && written_after_ms <= successor.written_by_ms
+            && written_after_ms <= self.growth.written_by_ms(next).unwrap_or(successor.since_ms)
             && self.duration_ms - successor.inherited_ms < STUCK_PROBLEM_MS
         {
             successor.inherited_ms = successor.inherited_ms.min(self.duration_ms);

@@ -286,22 +286,38 @@ fn a_deletion_is_a_loss_if_a_search_or_the_leader_knows_of_a_committed_record() 
                 world.has_committed_end = has_committed_end;
                 world.commit(2);
 
+                let known = if has_committed_end { batch } else { seen };
+                let is_loss = known.contains(&Slot::Record);
+                let case = (batch, seen, has_committed_end);
                 for _ in 0..PROBLEM_STEPS {
                     let start = world.slots.len();
                     world.slots.extend(seen);
-                    world.after(STEP_SECONDS);
+                    let before_deletion = world.after(STEP_SECONDS);
+                    assert!(is_loss || before_deletion.waited_ms.is_none(), "{case:?}");
 
                     world.slots.truncate(start);
                     world.slots.extend(batch);
                     world.log_start = world.end();
-                    world.after(STEP_SECONDS);
+                    let after_deletion = world.after(STEP_SECONDS);
+                    assert!(is_loss || after_deletion.waited_ms.is_none(), "{case:?}");
                 }
 
-                let known = if has_committed_end { batch } else { seen };
-                let case = (batch, seen, has_committed_end);
-                assert_eq!(world.is_problem(), known.contains(&Slot::Record), "{case:?}");
+                assert_eq!(world.is_problem(), is_loss, "{case:?}");
             }
         }
+    }
+}
+
+#[test]
+fn the_leader_is_asked_once_for_each_deletion_beyond_the_commit() {
+    let mut world = World::with_records(10);
+    world.commit(2);
+    for (log_start, is_asked) in [(0, false), (2, false), (3, true), (3, false), (10, true), (10, false)] {
+        world.log_start = log_start;
+        let row = &world.observation().partitions[0];
+        assert_eq!(world.table.needs_committed_end(GROUP, row), is_asked, "{log_start}");
+
+        world.after(STEP_SECONDS);
     }
 }
 
@@ -337,24 +353,28 @@ fn a_commit_in_a_log_that_was_emptied_excuses_no_older_wait() {
 }
 
 #[test]
-fn the_successor_of_a_deleted_record_may_wait_for_a_backlog_of_its_own_age() {
+fn each_successor_of_a_deleted_record_may_wait_for_a_backlog_of_its_own_age() {
     // The member processes one record of the other partition in each step. That gets 20 records at the start and in step
-    // 10, and 100 in step 21, when this partition gets its second record. From step 40 on, nothing excuses the first one.
-    for deletion_step in 21..58 {
-        let mut world = World::with_records(1);
-        world.commit(0);
-        for step in 0..140 {
-            let other_end = match step {
-                ..10 => 20,
-                10..21 => 40,
-                21.. => 140,
-            };
-            world.set_other(member("a"), step, other_end);
-            let start = Offset::from(step >= deletion_step);
-            world.set_log(LogRange { start, end: if step < 21 { 1 } else { 2 } });
+    // 10, and 100 in step 21, when this partition gets its last record. From step 40 on, nothing excuses the old ones.
+    for (old_records, deletion_steps) in [(1, 21..58), (2, 21..50)] {
+        for deletion_step in deletion_steps {
+            let mut world = World::with_records(1);
+            world.commit(0);
+            for step in 0..140 {
+                let (end, other_end) = match step {
+                    ..1 => (1, 20),
+                    1..10 => (old_records, 20),
+                    10..21 => (old_records, 40),
+                    21.. => (old_records + 1, 140),
+                };
+                world.set_other(member("a"), step, other_end);
 
-            world.after(STEP_SECONDS);
-            assert!(!world.is_problem(), "{deletion_step} {step}");
+                let deleted = Offset::from(step >= deletion_step) + Offset::from(step >= deletion_step + 5);
+                world.set_log(LogRange { start: deleted.min(old_records), end });
+
+                world.after(STEP_SECONDS);
+                assert!(!world.is_problem(), "{old_records} {deletion_step} {step}");
+            }
         }
     }
 }
@@ -438,29 +458,6 @@ fn the_deletion_of_records_that_are_much_older_than_a_backlog_does_not_change_th
                     assert!(is_same, "{lag} {first_step} {retention} {deletion_period}");
                 }
             }
-        }
-    }
-}
-
-#[test]
-fn each_successor_may_wait_for_a_backlog_of_its_own_age() {
-    // As above, but the record of step 21 is the third one, and the second is nearly as old as the first.
-    for deletion_step in 21..50 {
-        let mut world = World::with_records(1);
-        world.commit(0);
-        for step in 0..140 {
-            let (end, other_end) = match step {
-                0 => (1, 20),
-                1..10 => (2, 20),
-                10..21 => (2, 40),
-                _ => (3, 140),
-            };
-            world.set_other(member("a"), step, other_end);
-            let start = Offset::from(step >= deletion_step) + Offset::from(step >= deletion_step + 5);
-            world.set_log(LogRange { start, end });
-
-            world.after(STEP_SECONDS);
-            assert!(!world.is_problem(), "{deletion_step} {step}");
         }
     }
 }

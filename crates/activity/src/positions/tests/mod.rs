@@ -214,7 +214,9 @@ impl World {
         self.table.add_remembered(&mut observation, now);
         for row in observation.partitions.iter_mut().filter(|row| row.partition == self.partition) {
             row.log = self.range();
-            row.committed_end = self.committed_end();
+            if self.table.needs_committed_end(GROUP, row) {
+                row.committed_end = self.committed_end();
+            }
         }
         self.table.observe(update, observation, now);
         if let Some(other_group) = &self.other_group {

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,7 +36,7 @@ const SUBSCRIPTIONS_MAX: usize = 1_000;
 /// # Errors
 /// `INVALID_REQUEST` for an invalid or oversized query.
 pub(in crate::api) async fn respond(context: &RequestContext, field: &[u8]) -> Result<Bytes, ApiError> {
-    let Some(query) = parse_query(field) else {
+    let Some(mut query) = parse_query(field) else {
         let expected =
             format!("at most {QUERY_BYTES_MAX} bytes of JSON with at most {QUERY_GROUPS_MAX} groups");
         return Err(ApiError::with(
@@ -50,16 +51,13 @@ pub(in crate::api) async fn respond(context: &RequestContext, field: &[u8]) -> R
     let mut report = node_report(context, &query);
 
     if !query.places.is_empty() && may_on_cluster(context, Operation::ClusterAction) {
-        for result in lag::search_here(&context.broker, query.places).await {
+        for result in lag::search_here(&context.broker, take(&mut query.places)).await {
             report.next_records.push(result.record);
             report.record_places.push(result.place);
         }
     }
-    if !query.partitions.is_empty() && may_on_cluster(context, Operation::ClusterAction) {
-        report.committed_ends = lag::committed_ends_here(&context.broker, &query.partitions);
-    }
     if !query.failed_consumers.is_empty() && may_on_cluster(context, Operation::ClusterAction) {
-        lag::accept_handover(&context.broker, query.failed_consumers);
+        lag::accept_handover(&context.broker, take(&mut query.failed_consumers));
     }
     if query.probe {
         report.probe =
@@ -79,16 +77,13 @@ pub(in crate::api) async fn respond(context: &RequestContext, field: &[u8]) -> R
     while json.len() > REPORT_BYTES_MAX && report.halve() {
         json = to_json(&report)?;
     }
-    if query.positions.is_empty() && query.readers.is_empty() && query.share_groups.is_empty() {
+    if query.positions.is_empty() && !query.is_for_leader() {
         return Ok(json);
     }
 
     report.positions = positions(context, &query.positions).await;
-    if !query.readers.is_empty() && may_on_cluster(context, Operation::ClusterAction) {
-        report.first_fetches = lag::first_fetches_here(&context.broker, &query.readers.into_iter().collect());
-    }
-    if !query.share_groups.is_empty() && may_on_cluster(context, Operation::ClusterAction) {
-        report.acknowledgements = lag::acknowledgements_here(&context.broker, &query.share_groups);
+    if query.is_for_leader() && may_on_cluster(context, Operation::ClusterAction) {
+        lag::report_as_leader(&context.broker, &query, &mut report);
     }
     to_json(&report)
 }

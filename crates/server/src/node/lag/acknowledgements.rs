@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures_util::future::join_all;
-
 use super::now;
-use super::search::query_peer;
+use super::queries::query_leaders;
 use crate::node::BrokerHandles;
 use crate::node::share_offsets::ShareStateSummaries;
 use klamm_activity::positions::{GroupObservation, ShareActivity, ShareEpochs, ShareLeaderReport};
@@ -35,7 +33,7 @@ pub(crate) fn note_acknowledgements(
 }
 
 /// What this node knows of each of these share groups.
-pub(crate) fn acknowledgements_here(
+pub(super) fn acknowledgements_here(
     broker: &BrokerHandles,
     group_ids: &[String],
 ) -> Vec<Vec<ShareLeaderReport>> {
@@ -74,15 +72,8 @@ pub(super) async fn add(
 ) {
     let by_leader = partitions_by_leader(image, share_groups, states);
 
-    let mut requests = Vec::new();
-    for (leader, groups) in &by_leader {
-        for chunk in groups.chunks(QUERY_GROUPS_MAX) {
-            requests.push(async move { (chunk, acknowledgements_on(broker, image, *leader, chunk).await) });
-        }
-    }
-
-    for (chunk, lists) in join_all(requests).await {
-        for (led, reports) in chunk.iter().zip(lists) {
+    for (chunk, report) in query_leaders(broker, image, &by_leader, QUERY_GROUPS_MAX, query_for).await {
+        for (led, reports) in chunk.iter().zip(report.acknowledgements) {
             add_activity(&mut share_groups[led.group_index], led, reports);
         }
     }
@@ -127,18 +118,7 @@ fn partitions_by_leader(
     by_leader
 }
 
-/// Returns one list for each group, or none if the node does not tell.
-async fn acknowledgements_on(
-    broker: &BrokerHandles,
-    image: &MetadataImage,
-    node: NodeId,
-    groups: &[LedPartitions],
-) -> Vec<Vec<ShareLeaderReport>> {
-    let share_groups: Vec<String> = groups.iter().map(|group| group.group_id.to_string()).collect();
-    if node == broker.node_id {
-        return acknowledgements_here(broker, &share_groups);
-    }
-
-    let query = Query { share_groups, ..Query::default() };
-    query_peer(broker, image, node, &query).await.map(|report| report.acknowledgements).unwrap_or_default()
+fn query_for(groups: &[LedPartitions]) -> Query {
+    let share_groups = groups.iter().map(|group| group.group_id.to_string()).collect();
+    Query { share_groups, ..Query::default() }
 }

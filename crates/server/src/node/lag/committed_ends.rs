@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures_util::future::join_all;
 use uuid::Uuid;
 
+use super::queries::query_leaders;
 use super::ranges::leader_of;
-use super::search::query_peer;
 use crate::node::BrokerHandles;
 use klamm_activity::positions::{GroupObservation, Observation};
 use klamm_activity::{QUERY_PLACES_MAX, QueriedPartition, Query};
@@ -16,9 +15,7 @@ use klamm_metadata::MetadataImage;
 /// Fills in what the leaders report in time. The ranges must have been read before, so that the reports cover every
 /// deleted offset.
 pub(super) async fn add(broker: &BrokerHandles, image: &MetadataImage, groups: &mut [GroupObservation]) {
-    let is_before_log = |row: &Observation| row.log.is_some_and(|log| row.lowest_position() < log.start);
-    let mut rows: Vec<&mut Observation> =
-        groups.iter_mut().flat_map(|group| &mut group.partitions).filter(|row| is_before_log(row)).collect();
+    let mut rows = rows_with_deletions(broker, groups);
 
     let partitions: BTreeSet<TopicIdPartition> = rows.iter().map(|row| row.partition).collect();
     let mut by_leader = BTreeMap::<NodeId, Vec<TopicIdPartition>>::new();
@@ -28,41 +25,39 @@ pub(super) async fn add(broker: &BrokerHandles, image: &MetadataImage, groups: &
         }
     }
 
-    let mut requests = Vec::new();
-    for (leader, partitions) in &by_leader {
-        for chunk in partitions.chunks(QUERY_PLACES_MAX) {
-            requests.push(async move { (chunk, committed_ends_on(broker, image, *leader, chunk).await) });
-        }
-    }
-
     let mut reported = BTreeMap::new();
-    for (chunk, offsets) in join_all(requests).await {
-        reported.extend(chunk.iter().zip(offsets));
+    for (chunk, report) in query_leaders(broker, image, &by_leader, QUERY_PLACES_MAX, query_for).await {
+        reported.extend(chunk.iter().zip(report.committed_ends));
     }
     for row in &mut rows {
         row.committed_end = reported.get(&row.partition).copied().flatten();
     }
 }
 
-/// Returns one entry for each partition, or none if the node does not tell.
-async fn committed_ends_on(
+/// The rows whose log has lost offsets from their position on since the last update.
+fn rows_with_deletions<'groups>(
     broker: &BrokerHandles,
-    image: &MetadataImage,
-    node: NodeId,
-    partitions: &[TopicIdPartition],
-) -> Vec<Option<Offset>> {
-    let partitions: Vec<QueriedPartition> =
-        partitions.iter().map(|of| (of.topic_id.as_u64_pair(), of.partition)).collect();
-    if node == broker.node_id {
-        return committed_ends_here(broker, &partitions);
+    groups: &'groups mut [GroupObservation],
+) -> Vec<&'groups mut Observation> {
+    let mut rows = Vec::new();
+    for group in groups {
+        let table = broker.activity.lags.table.lock();
+        for row in &mut group.partitions {
+            if table.needs_committed_end(&group.group_id, row) {
+                rows.push(row);
+            }
+        }
     }
+    rows
+}
 
-    let query = Query { partitions, ..Query::default() };
-    query_peer(broker, image, node, &query).await.map(|report| report.committed_ends).unwrap_or_default()
+fn query_for(partitions: &[TopicIdPartition]) -> Query {
+    let partitions = partitions.iter().map(|of| (of.topic_id.as_u64_pair(), of.partition)).collect();
+    Query { partitions, ..Query::default() }
 }
 
 /// Responds to [`Query::partitions`].
-pub(crate) fn committed_ends_here(
+pub(super) fn committed_ends_here(
     broker: &BrokerHandles,
     partitions: &[QueriedPartition],
 ) -> Vec<Option<Offset>> {

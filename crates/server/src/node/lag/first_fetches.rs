@@ -3,11 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use futures_util::future::join_all;
-
 use super::now;
+use super::queries::query_leaders;
 use super::ranges::leader_of;
-use super::search::query_peer;
 use crate::node::BrokerHandles;
 use klamm_activity::positions::{FirstFetch, ReaderId};
 use klamm_activity::{FIRST_FETCHES_MAX, QUERY_READERS_MAX, Query};
@@ -16,20 +14,21 @@ use klamm_metadata::MetadataImage;
 
 pub(super) async fn find_origins(broker: &BrokerHandles, image: &MetadataImage, group_ids: &[Arc<str>]) {
     let inquiries = broker.activity.lags.table.lock().origin_inquiries(group_ids);
-    let mut by_leader = BTreeMap::<NodeId, BTreeSet<ReaderId>>::new();
+    let mut led_readers = BTreeSet::new();
     for inquiry in &inquiries {
         if let Some(leader) = leader_of(image, inquiry.partition) {
-            by_leader.entry(leader).or_default().insert(inquiry.reader);
+            led_readers.insert((leader, inquiry.reader));
         }
     }
 
-    let mut requests = Vec::new();
-    for (leader, readers) in by_leader {
-        requests.push(first_fetches_on(broker, image, leader, readers));
+    let mut by_leader = BTreeMap::<NodeId, Vec<ReaderId>>::new();
+    for (leader, reader) in led_readers {
+        by_leader.entry(leader).or_default().push(reader);
     }
-    let responses = join_all(requests).await;
+
+    let responses = query_leaders(broker, image, &by_leader, QUERY_READERS_MAX, query_for).await;
     let mut fetches = HashMap::<_, Vec<FirstFetch>>::new();
-    for fetch in responses.into_iter().flatten() {
+    for fetch in responses.into_iter().flat_map(|(_, report)| report.first_fetches) {
         fetches.entry((fetch.reader, fetch.topic_id, fetch.partition)).or_default().push(fetch);
     }
 
@@ -41,21 +40,12 @@ pub(super) async fn find_origins(broker: &BrokerHandles, image: &MetadataImage, 
     }
 }
 
-async fn first_fetches_on(
-    broker: &BrokerHandles,
-    image: &MetadataImage,
-    node: NodeId,
-    readers: BTreeSet<ReaderId>,
-) -> Vec<FirstFetch> {
-    if node == broker.node_id {
-        return first_fetches_here(broker, &readers);
-    }
-    let query = Query { readers: readers.into_iter().take(QUERY_READERS_MAX).collect(), ..Query::default() };
-    query_peer(broker, image, node, &query).await.map(|report| report.first_fetches).unwrap_or_default()
+fn query_for(readers: &[ReaderId]) -> Query {
+    Query { readers: readers.to_vec(), ..Query::default() }
 }
 
 /// The first fetches that this node has seen of these readers.
-pub(crate) fn first_fetches_here(broker: &BrokerHandles, readers: &BTreeSet<ReaderId>) -> Vec<FirstFetch> {
+pub(super) fn first_fetches_here(broker: &BrokerHandles, readers: &BTreeSet<ReaderId>) -> Vec<FirstFetch> {
     let now_ms = now(broker).monotonic_ms;
     let mut fetches = Vec::new();
     for connection in broker.activity.connections() {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 
 use super::now;
-use super::search::query_peer;
+use super::queries::query_peer;
 use crate::node::BrokerHandles;
 use klamm_activity::positions::FailedConsumer;
 use klamm_activity::{QUERY_BYTES_MAX, Query};

@@ -8,6 +8,7 @@ mod committed_ends;
 mod first_fetches;
 mod handover;
 mod observe;
+mod queries;
 mod ranges;
 mod search;
 mod starts;
@@ -23,9 +24,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::BrokerHandles;
-pub(crate) use acknowledgements::{acknowledgements_here, note_acknowledgements};
-pub(crate) use committed_ends::committed_ends_here;
-pub(crate) use first_fetches::first_fetches_here;
+pub(crate) use acknowledgements::note_acknowledgements;
 use handover::LastHandover;
 pub(crate) use handover::accept_handover;
 use klamm_activity::positions::{
@@ -38,6 +37,7 @@ use klamm_coordinator::group::any_group::ListedGroup;
 use klamm_coordinator::group::claims::GroupClaims;
 use klamm_coordinator::group::core::GroupCore;
 use klamm_metadata::MetadataImage;
+pub(crate) use queries::report_as_leader;
 pub(crate) use search::search_here;
 pub(crate) use starts::{note_offset_fetch, note_share_assignment};
 

@@ -10,20 +10,19 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::now;
+use super::queries::query_peer;
 use crate::node::BrokerHandles;
 use klamm_activity::positions::{RecordSearch, SearchResult};
-use klamm_activity::{NextRecord, Place, QUERY_PLACES_MAX, Query, RecordPlace, Report};
+use klamm_activity::{NextRecord, Place, QUERY_PLACES_MAX, Query, RecordPlace};
 use klamm_base::types::{NodeId, Offset, TimestampMs, TopicIdPartition};
-use klamm_client::admin::nodes::{activity_request, reported};
 use klamm_log::{LogManager, Partition, ReadUpTo, record_at_least};
 use klamm_metadata::MetadataImage;
 use klamm_protocol::batch::BatchView;
 
 /// Time after which a search begins no more reads.
 const READ_TIME: Duration = Duration::from_millis(100);
-/// Times after which the disk, and another node, count as hung.
+/// Time after which the disk counts as hung.
 const DISK_TIMEOUT: Duration = Duration::from_millis(300);
-const PEER_TIMEOUT_MS: i64 = 400;
 /// Number of places in tiered storage that one search reads, as each costs a download.
 const REMOTE_PLACES_MAX: usize = 4;
 
@@ -93,18 +92,6 @@ async fn search_on(
     };
     // A node that hangs or lacks the query gives no place a turn, so earlier ages must not stand in.
     if found.is_empty() { vec![NextRecord::Deferred.into(); count] } else { found }
-}
-
-/// `None` if the broker does not respond in time, or runs Apache Kafka.
-pub(super) async fn query_peer(
-    broker: &BrokerHandles,
-    image: &MetadataImage,
-    node: NodeId,
-    query: &Query,
-) -> Option<Report> {
-    let peer = broker.offset_peers.to(image, node)?;
-    let answered = peer.call(activity_request(query), 0..=2, PEER_TIMEOUT_MS).await.ok()?;
-    reported(&answered.response).ok()?
 }
 
 /// Searches this node's logs, and returns the results for the first of the places.
