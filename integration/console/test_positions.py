@@ -268,7 +268,7 @@ def test_failures_outlast_a_coordinator_and_an_unsubscribed_consumer_is_none(pro
 
         for group in ("hanging", "crashing"):
             assert node.request("/lab/clusters/shop/events", f"move-coordinator group={group}").status == 204
-        until(stuck_groups, lambda found: found == {"hanging", "crashing"})
+        until(lambda: stuck_groups(node), lambda found: found == {"hanging", "crashing"})
         assert forward(10) == {"hanging", "crashing"}
 
 
@@ -403,6 +403,6 @@ def test_crash_loops_that_lose_their_records_are_stuck():
             run_share_consumer("rejecting", AcknowledgeType.REJECT)
             run_share_consumer("releasing", AcknowledgeType.RELEASE)
             forward(1)
-            stuck_groups = forward(240)
-            assert stuck_groups <= {"skipping", "releasing"}
-        assert stuck_groups == {"skipping", "releasing"}
+            stuck = forward(240)
+            assert stuck <= {"skipping", "releasing"}
+        assert stuck == {"skipping", "releasing"}
