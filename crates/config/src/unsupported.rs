@@ -15,8 +15,7 @@ pub mod reason {
     pub const LISTENERS: &str = "klamm opens each listener as soon as its components are ready";
     pub const LZ4_LEVELS: &str = "klamm's lz4 library has only one level";
     pub const METADATA_DIR: &str = "klamm has one directory, which this key names only if nothing else does";
-    pub const METADATA_IDLE: &str =
-        "klamm's controller needs no no-op records: other nodes get the high watermark with their fetches";
+    pub const METADATA_IDLE: &str = "klamm's controller needs no periodic no-op records: other nodes get the high watermark with their fetches";
     pub const METADATA_RETENTION: &str =
         "klamm keeps its two latest metadata snapshots, and the log after the older one";
     pub const METRICS: &str = "klamm's metrics are read over HTTP and have no samples or windows";

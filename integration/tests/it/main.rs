@@ -14,6 +14,7 @@ mod cluster_groups;
 mod cluster_half_failures;
 mod cluster_hung_disk;
 mod cluster_join;
+mod cluster_kraft_upgrade;
 mod cluster_metrics;
 mod cluster_recovery;
 mod cluster_restarts;

@@ -9,7 +9,7 @@ use klamm_base::error::{ApiError, ErrorCode};
 use klamm_records::features::{
     ELR_SINCE, ELR_VERSION, FeatureLevels, FeatureRange, KRAFT_VERSION, METADATA_VERSION, supported,
 };
-use klamm_records::metadata_record::{AbortTransactionRecord, FeatureLevelRecord, Record};
+use klamm_records::metadata_record::{AbortTransactionRecord, FeatureLevelRecord, NoOpRecord, Record};
 
 /// Levels of `metadata.version` with new records or fields, which a downgrade below them would lose
 /// (`MetadataVersion.didMetadataChange`).
@@ -122,6 +122,8 @@ fn update_one(
             Ok(Some(level_record(METADATA_VERSION, *level)))
         }
         KRAFT_VERSION if *level < current => invalid("Can't downgrade the version of this feature."),
+        // The quorum has appended the new level before this record, so the response waits for its commit.
+        KRAFT_VERSION if is_upgrade => Ok(Some(NoOpRecord::default().into())),
         KRAFT_VERSION => Ok(None),
         ELR_VERSION if *level > 0 && metadata_version < ELR_SINCE => {
             invalid(&format!("it needs {METADATA_VERSION} {ELR_SINCE} or later."))
