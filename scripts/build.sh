@@ -18,7 +18,7 @@ has_memory_for_both() {
 
 if [ -f "$rocksdb/librocksdb.a" ]; then exec "${build[@]}"; fi
 
-echo "The first build takes 36 CPU-minutes on a 2.0 GHz Xeon, which is about 20 minutes with two cores."
+echo "The first build is slow, because it compiles RocksDB and all dependencies. docs/internals/development.md has the measured time."
 echo "[1/3] Downloading the dependencies."
 cargo fetch --locked --quiet
 echo "[2/3] Compiling RocksDB and the Rust crates."
