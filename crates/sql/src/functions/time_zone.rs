@@ -1,20 +1,12 @@
 //! Time zones by the names that Java's `ZoneId.of` takes.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
-use std::{env, fs};
 
-use jiff::tz::{Offset, TimeZone};
+use jiff::tz::{self, Offset, TimeZone, TimeZoneDatabase};
 
-const ZONE_DIRECTORY: &str = "/usr/share/zoneinfo";
 /// Names of UTC, which an offset may follow.
 const UTC_NAMES: [&str; 3] = ["UTC", "GMT", "UT"];
 const OFFSET_SECONDS_MAX: i32 = 18 * 3_600;
-
-/// A zone can differ from record to record, so each file is read only once.
-static REGIONS: Mutex<BTreeMap<String, TimeZone>> = Mutex::new(BTreeMap::new());
 
 #[derive(Clone, Debug)]
 pub struct Zone {
@@ -42,35 +34,25 @@ impl Zone {
             return Ok(Self { id: id.into(), rules: TimeZone::fixed(offset) });
         }
 
-        let rules = region(name).ok_or_else(|| {
+        let rules = region(tz::db(), name).ok_or_else(|| {
             format!(
-                "'{name:.80}' is no known time zone: write one such as 'Europe/Berlin', 'UTC' or '+02:00'. \
-                 Regions need the package tzdata in {ZONE_DIRECTORY} or $TZDIR"
+                "'{name:.80}' is no known time zone: write one such as 'Europe/Berlin', 'UTC' or '+02:00'"
             )
         })?;
         Ok(Self { id: name.to_owned().into(), rules })
     }
 }
 
-fn region(name: &str) -> Option<TimeZone> {
-    // Without dots and empty parts, a name cannot leave the directory, and each file has few names.
-    let is_part = |part: &str| {
-        part.starts_with(|first: char| first.is_ascii_uppercase())
-            && part.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-+".contains(&byte))
-    };
-    if !name.split('/').all(is_part) {
+/// The system's rules come first, because they are updated without a new klamm.
+fn region(system: &TimeZoneDatabase, name: &str) -> Option<TimeZone> {
+    // The system's directory also has files that are no regions, such as `localtime` and `right/UTC`.
+    if !name.starts_with(|first: char| first.is_ascii_uppercase()) {
         return None;
     }
 
-    let mut regions = REGIONS.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(rules) = regions.get(name) {
-        return Some(rules.clone());
-    }
-
-    let directory = env::var_os("TZDIR").map_or_else(|| PathBuf::from(ZONE_DIRECTORY), PathBuf::from);
-    let rules = TimeZone::tzif(name, &fs::read(directory.join(name)).ok()?).ok()?;
-    regions.insert(name.to_owned(), rules.clone());
-    Some(rules)
+    let rules = system.get(name).or_else(|_| TimeZoneDatabase::bundled().get(name)).ok()?;
+    // Unlike Java, the lookup ignores case.
+    (rules.iana_name() == Some(name)).then_some(rules)
 }
 
 /// Reads `+2`, `+02`, `+0200`, `+02:00`, and the last two with seconds.
@@ -123,4 +105,29 @@ pub fn format_offset(offset: Offset, style: OffsetStyle) -> String {
     let sign = if offset.is_negative() { '-' } else { '+' };
     let parts: Vec<_> = parts.iter().map(|part| format!("{part:02}")).collect();
     format!("{sign}{}", parts.join(style.separator))
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn regions_need_no_zone_files() {
+        let tokyo = region(&TimeZoneDatabase::none(), "Asia/Tokyo").expect("a bundled region");
+        assert_eq!(tokyo.to_offset(Timestamp::UNIX_EPOCH), tz::offset(9));
+    }
+
+    #[test]
+    fn only_the_exact_name_of_a_region_is_known() {
+        for system in [tz::db(), &TimeZoneDatabase::none()] {
+            for name in ["Europe/Berlin", "Etc/UTC", "Etc/GMT+1", "US/Pacific"] {
+                assert!(region(system, name).is_some(), "{name}");
+            }
+            for name in ["europe/berlin", "Europe/BERLIN", "Etc/Unknown", "localtime", "right/UTC"] {
+                assert!(region(system, name).is_none(), "{name}");
+            }
+        }
+    }
 }
