@@ -3,7 +3,7 @@
 pub mod clock;
 pub mod directory;
 pub mod error;
-pub mod log;
+mod log;
 pub mod meta_properties;
 pub mod metrics;
 pub mod platform;
@@ -12,3 +12,4 @@ pub mod process;
 pub mod testing;
 pub mod text;
 pub mod types;
+pub mod varint;

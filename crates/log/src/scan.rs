@@ -3,6 +3,7 @@
 
 use std::cell::RefCell;
 
+use klamm_base::varint::from_zigzag;
 use klamm_protocol::compression::Compression;
 use klamm_protocol::varint::{read_i32, read_i64};
 
@@ -121,7 +122,7 @@ fn take_varlong(bytes: &mut &[u8]) -> Option<i64> {
         }
     };
     *bytes = rest;
-    Some((value >> 1).cast_signed() ^ -(value & 1).cast_signed())
+    Some(from_zigzag(value))
 }
 
 /// Takes a number of at most 32 bits off the front.
@@ -196,7 +197,7 @@ fn check_headers(mut record: &[u8]) -> Option<()> {
 #[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     use super::super::walk::walk;
     use super::*;

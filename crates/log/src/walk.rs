@@ -5,6 +5,7 @@
 use std::fmt;
 use std::io::{self, BufRead, Read};
 
+use klamm_base::varint::{decode_i32, decode_i64};
 use klamm_protocol::compression::{Compression, MAX_INFLATED_BYTES, client_reader};
 
 /// Properties of a record that validation needs.
@@ -160,27 +161,11 @@ impl RecordBytesInput for DecompressedInput<'_> {
 }
 
 fn varint<S: RecordBytesInput>(source: &mut S) -> Option<i32> {
-    let mut raw = 0_u32;
-    for shift in (0..35).step_by(7) {
-        let byte = source.byte()?;
-        raw |= u32::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return Some((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed());
-        }
-    }
-    None
+    decode_i32(|| source.byte()).ok()
 }
 
 fn varlong<S: RecordBytesInput>(source: &mut S) -> Option<i64> {
-    let mut raw = 0_u64;
-    for shift in (0..70).step_by(7) {
-        let byte = source.byte()?;
-        raw |= u64::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return Some((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed());
-        }
-    }
-    None
+    decode_i64(|| source.byte()).ok()
 }
 
 /// Skips bytes with a length prefix. Returns true unless they are null. Only -1 means null, because some

@@ -2,6 +2,8 @@
 
 use bytes::{Buf, BufMut, Bytes};
 
+use klamm_base::varint::{decode_i32, decode_i64, encode_i64};
+
 /// Takes an i32 off the front; `None` if it is invalid.
 pub fn take_i32(input: &mut Bytes) -> Option<i32> {
     let (value, used) = read_i32(input)?;
@@ -25,37 +27,24 @@ pub fn take_bytes(input: &mut Bytes) -> Option<Option<Bytes>> {
 }
 
 /// Decodes an i32 and returns it with its encoded size.
+#[inline]
 pub fn read_i32(input: &[u8]) -> Option<(i32, usize)> {
-    let mut raw = 0_u32;
-    for (index, byte) in input.iter().take(5).enumerate() {
-        raw |= u32::from(byte & 0x7f) << (7 * index);
-        if byte & 0x80 == 0 {
-            return Some(((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed(), index + 1));
-        }
-    }
-    None
+    let mut rest = input.iter();
+    let value = decode_i32(|| rest.next().copied()).ok()?;
+    Some((value, input.len() - rest.len()))
 }
 
 /// Decodes an i64 and returns it with its encoded size.
+#[inline]
 pub fn read_i64(input: &[u8]) -> Option<(i64, usize)> {
-    let mut raw = 0_u64;
-    for (index, byte) in input.iter().take(10).enumerate() {
-        raw |= u64::from(byte & 0x7f) << (7 * index);
-        if byte & 0x80 == 0 {
-            return Some(((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed(), index + 1));
-        }
-    }
-    None
+    let mut rest = input.iter();
+    let value = decode_i64(|| rest.next().copied()).ok()?;
+    Some((value, input.len() - rest.len()))
 }
 
 /// Encodes a number.
 pub fn put_i64(out: &mut impl BufMut, value: i64) {
-    let mut raw = ((value << 1) ^ (value >> 63)).cast_unsigned();
-    while raw >= 0x80 {
-        out.put_u8(raw.to_le_bytes()[0] | 0x80);
-        raw >>= 7;
-    }
-    out.put_u8(raw.to_le_bytes()[0]);
+    encode_i64(value, |byte| out.put_u8(byte));
 }
 
 /// Encodes a length.

@@ -7,6 +7,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use uuid::Uuid;
 
 use super::shape::ValueKind;
+use klamm_base::varint::{self, VarintError};
 
 /// Error in the encoding of a message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -125,26 +126,15 @@ fn need(buf: &Bytes, expected: usize) -> Result<(), DecodeError> {
 
 /// Reads an unsigned varint of at most 32 bits.
 pub fn read_uvarint(buf: &mut Bytes) -> Result<u32, DecodeError> {
-    let mut value = 0u32;
-    for shift in [0, 7, 14, 21, 28] {
-        need(buf, 1)?;
-        let byte = buf.get_u8();
-        // As in Kafka, bits of the fifth byte above the 32nd are dropped.
-        value |= u32::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return Ok(value);
-        }
-    }
-    Err(DecodeError::VarintTooLong)
+    varint::decode(|| buf.try_get_u8().ok()).map_err(|error| match error {
+        VarintError::Truncated => DecodeError::Truncated { expected: 1, remaining: 0 },
+        VarintError::TooLong => DecodeError::VarintTooLong,
+    })
 }
 
 /// Writes an unsigned varint.
-pub fn write_uvarint(mut value: u32, sink: &mut dyn Sink) {
-    while value >= 0x80 {
-        sink.put(&[value.to_le_bytes()[0] | 0x80]);
-        value >>= 7;
-    }
-    sink.put(&[value.to_le_bytes()[0]]);
+pub fn write_uvarint(value: u32, sink: &mut dyn Sink) {
+    varint::encode(value, |byte| sink.put(&[byte]));
 }
 
 /// Reads a length. In the classic encoding it has two bytes for strings and four for arrays and bytes.

@@ -1,5 +1,6 @@
 //! Checks a binary record in one pass, and prints it as JSON if asked to. A check allocates nothing.
 
+use klamm_base::varint;
 use klamm_schema::json::{java_double, java_float, write_string};
 use klamm_schema::limits::{DEPTH, TOTAL_BYTES};
 use klamm_schema::value::{Notation, decimal};
@@ -306,13 +307,7 @@ impl<'a> AvroReader<'a> {
 
     /// A zigzag integer of at most ten bytes.
     fn varint(&mut self) -> Option<i64> {
-        let last = self.rest.iter().take(10).position(|byte| *byte < 0x80)?;
-        let zigzag = self
-            .rest
-            .split_off(..=last)?
-            .iter()
-            .rfold(0, |high: u64, byte| high << 7 | u64::from(byte & 0x7f));
-        Some((zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed())
+        varint::decode_i64(|| self.rest.split_off_first().copied()).ok()
     }
 
     fn long(&mut self, what: &str) -> Result<i64> {

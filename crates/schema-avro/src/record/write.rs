@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use klamm_base::varint;
 use klamm_schema::json::{Json, Number, Object};
 use klamm_schema::limits::COMPARISON_STEPS;
 use klamm_schema::value::{Notation, decimal};
@@ -158,12 +159,7 @@ impl<'a> AvroWriter<'a> {
     }
 
     fn long(&mut self, value: i64) {
-        let mut zigzag = ((value << 1) ^ (value >> 63)).cast_unsigned();
-        while zigzag >= 0x80 {
-            self.out.push(zigzag.to_le_bytes()[0] | 0x80);
-            zigzag >>= 7;
-        }
-        self.out.push(zigzag.to_le_bytes()[0]);
+        varint::encode_i64(value, |byte| self.out.push(byte));
     }
 
     fn count(&mut self, count: usize) {

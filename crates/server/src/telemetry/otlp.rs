@@ -14,6 +14,7 @@ use super::distribution::{
     BUCKETS_READ_MAX, ExplicitHistogram, ExponentialHistogram, PushedHistogram, QUANTILES_MAX,
     QuantileSummary,
 };
+use klamm_base::varint::from_zigzag;
 
 /// Error for bytes that are not a valid message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,9 +101,7 @@ impl<'a> ProtobufField<'a> {
 
     /// Reads a `sint32`.
     fn zigzag(&self) -> Result<i32, MalformedOtlp> {
-        let number = self.number()?;
-        let number = (number >> 1).cast_signed() ^ -(number & 1).cast_signed();
-        i32::try_from(number).map_err(|_| MalformedOtlp)
+        i32::try_from(from_zigzag(self.number()?)).map_err(|_| MalformedOtlp)
     }
 
     fn fixed(&self) -> Result<u64, MalformedOtlp> {

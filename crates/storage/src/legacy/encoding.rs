@@ -1,18 +1,11 @@
 //! RocksDB's encodings of numbers, strings and blob file footers.
 
 use crate::blob_file::mask;
+use klamm_base::varint;
 
 /// Consumes a varint.
 pub(crate) fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
-    let mut value = 0;
-    for shift in (0..64).step_by(7) {
-        let byte = *bytes.split_off_first()?;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(value);
-        }
-    }
-    None
+    varint::decode(|| bytes.split_off_first().copied()).ok()
 }
 
 /// Consumes a length-prefixed byte string.
@@ -22,12 +15,8 @@ pub(super) fn take_string<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
 }
 
 /// Appends a varint.
-pub(super) fn put_varint(out: &mut Vec<u8>, mut number: u64) {
-    while number >= 0x80 {
-        out.push(number.to_le_bytes()[0] | 0x80);
-        number >>= 7;
-    }
-    out.push(number.to_le_bytes()[0]);
+pub(super) fn put_varint(out: &mut Vec<u8>, number: u64) {
+    varint::encode(number, |byte| out.push(byte));
 }
 
 /// Returns the footer of a blob file with this many records.

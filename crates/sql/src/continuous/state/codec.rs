@@ -5,6 +5,7 @@ use bigdecimal::num_bigint::BigInt;
 use rusqlite::types::Value;
 
 use crate::continuous::types::Row;
+use klamm_base::varint;
 
 const NULL: u8 = 0;
 const INTEGER: u8 = 1;
@@ -43,12 +44,8 @@ impl StateWriter {
         self.bytes.push(flag.into());
     }
 
-    fn varint(&mut self, mut number: u128) {
-        while number >= 0x80 {
-            self.bytes.push(number.to_le_bytes()[0] | 0x80);
-            number >>= 7;
-        }
-        self.bytes.push(number.to_le_bytes()[0]);
+    fn varint(&mut self, number: u128) {
+        varint::encode(number, |byte| self.bytes.push(byte));
     }
 
     pub fn count(&mut self, count: usize) {
@@ -150,15 +147,7 @@ impl<'a> StateReader<'a> {
     }
 
     fn varint(&mut self) -> Option<u128> {
-        let mut number = 0;
-        for shift in (0..u128::BITS).step_by(7) {
-            let byte = self.byte()?;
-            number |= u128::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Some(number);
-            }
-        }
-        None
+        varint::decode(|| self.byte()).ok()
     }
 
     pub fn count(&mut self) -> Option<usize> {
