@@ -1,5 +1,7 @@
 //! Limits of the texts that clients choose.
 
+use klamm_base::text::clipped_to_bytes;
+
 /// Length after which a client id, user, topic or group is truncated. No topic name is longer.
 pub const NAME_BYTES_MAX: usize = 255;
 /// Length after which a cause or a fix is truncated.
@@ -13,11 +15,7 @@ pub fn name(text: &str) -> String {
 
 /// The result is at most three bytes longer than the limit.
 pub(crate) fn truncated(text: &str, bytes_max: usize) -> String {
-    let kept = &text[..text.floor_char_boundary(bytes_max)];
-    let mut printable = kept.replace(char::is_control, "?");
-    if kept.len() < text.len() {
-        printable.push('…');
-    }
+    let mut printable = clipped_to_bytes(text, bytes_max).replace(char::is_control, "?");
     printable.shrink_to_fit();
     printable
 }

@@ -1,10 +1,36 @@
-//! Text for users: counts, suggestions for misspelt names, and numbers as Java prints them.
+//! Text for users: counts, shortened texts, wildcards, suggestions for misspelt names, and numbers as Java prints them.
 
 use std::fmt::{Display, LowerExp};
+
+use wildmatch::WildMatchPattern;
 
 /// Formats a count with a regular noun: `1 record`, `2 records`.
 pub fn counted<N: Display + PartialEq + From<u8>>(count: N, noun: &str) -> String {
     format!("{count} {noun}{}", if count == N::from(1) { "" } else { "s" })
+}
+
+/// Returns the first characters of a text, with an ellipsis if there are more.
+pub fn clipped(text: &str, characters_max: usize) -> String {
+    let end = text.char_indices().nth(characters_max).map_or(text.len(), |(at, _)| at);
+    clipped_to_bytes(text, end)
+}
+
+/// Like [`clipped`], with a limit in bytes. The ellipsis takes three more.
+pub fn clipped_to_bytes(text: &str, bytes_max: usize) -> String {
+    if text.len() <= bytes_max {
+        return text.to_owned();
+    }
+    [&text[..text.floor_char_boundary(bytes_max)], "…"].concat()
+}
+
+/// True if a text matches a pattern in which `*` stands for any text. Nothing else is special, and case counts.
+pub fn matches_wildcard(pattern: &str, text: &str) -> bool {
+    // The library needs a wildcard for one character, and gets NUL. A pattern with NUL, as in a forged certificate,
+    // must not match more because of that.
+    if pattern.contains('\0') {
+        return pattern == text;
+    }
+    WildMatchPattern::<'*', '\0'>::new(pattern).matches(text)
 }
 
 /// Returns the letters and digits of a name in lower case.
@@ -119,6 +145,22 @@ mod tests {
         let meant =
             ["order", "odrers", "Orders", "orders", "events-2", "users"].map(|name| similar(name, known));
         assert_eq!(meant, [Some("orders"), Some("orders"), Some("orders"), None, None, None]);
+    }
+
+    #[test]
+    fn a_text_is_clipped_between_characters() {
+        assert_eq!([3, 2, 0].map(|limit| clipped("äöü", limit)), ["äöü", "äö…", "…"]);
+        assert_eq!([6, 5, 4].map(|limit| clipped_to_bytes("äöü", limit)), ["äöü", "äö…", "äö…"]);
+    }
+
+    #[test]
+    fn only_the_asterisk_is_a_wildcard() {
+        for (pattern, text) in [("a*c*", "abbc"), ("*", ""), ("a?*", "a?c"), ("a\0c", "a\0c")] {
+            assert!(matches_wildcard(pattern, text), "{pattern:?}");
+        }
+        for pattern in ["a?c", "a\0c", "*\0*", "a.c", "A*", "ab", ""] {
+            assert!(!matches_wildcard(pattern, "abc"), "{pattern:?}");
+        }
     }
 
     #[test]

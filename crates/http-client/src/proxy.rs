@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use hyper_util::client::proxy::matcher::Matcher;
 use reqwest::Url;
 
+use klamm_base::text::matches_wildcard;
 use klamm_config::java_options::JavaOptions;
 
 /// Proxies for https and http. The default is none.
@@ -95,15 +96,9 @@ impl Exceptions {
     }
 }
 
-/// Matches a host against a pattern that may begin or end with `*`.
+/// As in Java, `*` is a wildcard only at the start and the end of a pattern.
 fn matches(pattern: &str, host: &str) -> bool {
-    let fixed = pattern.trim_matches('*');
-    match (pattern.starts_with('*'), pattern.ends_with('*')) {
-        (true, true) => host.contains(fixed),
-        (true, false) => host.ends_with(fixed),
-        (false, true) => host.starts_with(fixed),
-        (false, false) => host == fixed,
-    }
+    !pattern.trim_matches('*').contains('*') && matches_wildcard(pattern, host)
 }
 
 #[cfg(test)]
@@ -149,6 +144,12 @@ mod tests {
         ] {
             assert_eq!(select(&variables, url).as_deref(), Ok(expected), "{url}");
         }
+    }
+
+    #[test]
+    fn a_java_pattern_has_wildcards_only_at_its_ends() {
+        let patterns = ["*.inside.*", "id.*.test", "i?.inside.test"];
+        assert_eq!(patterns.map(|pattern| matches(pattern, "id.inside.test")), [true, false, false]);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Errors of the REST API.
 
+use klamm_base::text::clipped_to_bytes;
 use klamm_schema::SchemaError;
 
 /// Bytes of a message, which may quote the request.
@@ -55,12 +56,7 @@ impl Code {
     }
 
     pub(crate) fn because(self, message: impl Into<String>) -> Error {
-        let mut message = message.into();
-        if message.len() > MESSAGE_BYTES {
-            message.truncate(message.floor_char_boundary(MESSAGE_BYTES));
-            message.push('…');
-        }
-        Error { code: self, message }
+        Error { code: self, message: clipped_to_bytes(&message.into(), MESSAGE_BYTES) }
     }
 }
 

@@ -64,8 +64,7 @@ impl From<Box<AvroFault>> for SchemaError {
 
 /// The user's text for a message: on one line and of bounded length.
 pub fn clipped(text: &str) -> String {
-    let end = text.char_indices().nth(NAME_LENGTH).map_or(text.len(), |(at, _)| at);
-    format!("{}{}", text[..end].escape_debug(), if end < text.len() { "…" } else { "" })
+    klamm_base::text::clipped(text, NAME_LENGTH).escape_debug().to_string()
 }
 
 pub fn quoted(text: &str) -> String {

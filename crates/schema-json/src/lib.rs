@@ -13,6 +13,7 @@ mod tests;
 
 use std::sync::{Arc, OnceLock};
 
+use klamm_base::text::clipped;
 use klamm_schema::json::{Dialect, Json};
 use klamm_schema::limits::{DEPENDENCIES, SCHEMA_BYTES, TOTAL_BYTES};
 use klamm_schema::{
@@ -154,12 +155,8 @@ fn check_size(text: &str, dependencies: &[Dependency<'_>]) -> Result<(), SchemaE
 fn excerpt(text: &str) -> String {
     const CHARACTERS: usize = 200;
     let mut out = String::new();
-    let mut characters = text.chars();
-    for character in characters.by_ref().take(CHARACTERS) {
+    for character in clipped(text, CHARACTERS).chars() {
         if character.is_control() { out.extend(character.escape_default()) } else { out.push(character) }
-    }
-    if characters.next().is_some() {
-        out.push('…');
     }
     out
 }

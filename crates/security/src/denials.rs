@@ -8,6 +8,7 @@ use super::acl::{Acl, Operation, ResourceType, WILDCARD};
 use super::authorizer::DecisionReason;
 use super::principal::Principal;
 use klamm_base::process::shell;
+use klamm_base::text::clipped_to_bytes;
 
 /// Number of distinct denials that are kept. The principal with the most loses its oldest, so it cannot displace the others.
 const REMEMBERED_MAX: usize = 1_000;
@@ -17,11 +18,6 @@ const LOG_INTERVAL_MS: i64 = 60_000;
 const LINES_MAX: u32 = 100;
 /// Length after which a resource name or client id is truncated. No topic name is longer.
 pub const NAME_BYTES_MAX: usize = 255;
-
-fn truncated(name: &str) -> String {
-    let kept = &name[..name.floor_char_boundary(NAME_BYTES_MAX)];
-    if kept.len() < name.len() { format!("{kept}…") } else { name.to_owned() }
-}
 
 /// Action that was refused.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,15 +45,8 @@ pub struct Denial {
 impl DeniedAction {
     pub fn new(principal: &Principal, operation: Operation, resource: (ResourceType, &str)) -> Self {
         let (resource_type, name) = resource;
-        Self { principal: principal.clone(), operation, resource_type, resource: truncated(name).into() }
-    }
-
-    /// Former name of [`Self::fix`].
-    #[doc(hidden)]
-    #[deprecated = "renamed to `fix`"]
-    #[must_use]
-    pub fn cure(&self, by: Option<&Acl>) -> String {
-        self.fix(by)
+        let resource = clipped_to_bytes(name, NAME_BYTES_MAX).into();
+        Self { principal: principal.clone(), operation, resource_type, resource }
     }
 
     /// Advice for the administrator: the ACL that denies the action, or the `kafka-acls` command that allows it.
@@ -192,7 +181,7 @@ impl Denials {
             count,
             last_ms: at.now_ms,
             host: at.host.to_owned(),
-            client_id: truncated(at.client_id),
+            client_id: clipped_to_bytes(at.client_id, NAME_BYTES_MAX),
             api: at.api,
             by: if let DecisionReason::Acl(acl) = rule { Some(Arc::clone(acl)) } else { None },
         };

@@ -2,8 +2,10 @@
 
 use std::fmt::Display;
 
+use indicatif::HumanBytes;
 use maud::{Html, html};
 
+pub(crate) use klamm_base::text::clipped;
 use klamm_base::types::TimestampMs;
 use klamm_base::types::datetime::{format, format_iso};
 
@@ -34,8 +36,8 @@ pub(crate) fn count(value: impl Display, noun: &str) -> String {
     format!("{value} {noun}{}", if value == "1" { "" } else { "s" })
 }
 
-/// A number with at most three significant digits, and the SI prefix for it.
-fn scaled(mut value: f64) -> (String, &'static str) {
+/// A number with at most three significant digits and an SI prefix, such as `1.2k`.
+pub(crate) fn compact(mut value: f64) -> String {
     let mut prefix = "";
     for next in ["k", "M", "G", "T", "P"] {
         if value < 999.5 {
@@ -45,27 +47,21 @@ fn scaled(mut value: f64) -> (String, &'static str) {
         prefix = next;
     }
     let digits = if value < 99.95 { format!("{value:.1}") } else { format!("{value:.0}") };
-    (digits.strip_suffix(".0").unwrap_or(&digits).to_owned(), prefix)
+    format!("{}{prefix}", digits.strip_suffix(".0").unwrap_or(&digits))
 }
 
-/// For example `1.2k`.
-pub(crate) fn compact(value: f64) -> String {
-    let (digits, prefix) = scaled(value);
-    format!("{digits}{prefix}")
-}
-
+/// Kafka's responses have a negative size where it is not known.
 pub(crate) fn bytes(value: i64) -> String {
-    let (digits, prefix) = scaled(value as f64);
-    format!("{digits} {prefix}B")
+    optional(u64::try_from(value).ok(), |value| HumanBytes(value).to_string())
 }
 
 pub(crate) fn size(value: usize) -> String {
-    bytes(i64::try_from(value).unwrap_or(i64::MAX))
+    HumanBytes(value as u64).to_string()
 }
 
+#[expect(clippy::cast_possible_truncation, reason = "the cast saturates")]
 pub(crate) fn byte_rate(value: f64) -> String {
-    let (digits, prefix) = scaled(value);
-    format!("{digits} {prefix}B/s")
+    format!("{}/s", HumanBytes(value.round() as u64))
 }
 
 /// A duration in its largest unit that leaves at least 2.
@@ -97,14 +93,6 @@ pub(crate) fn some(items: impl IntoIterator<Item = impl Display>, limit: usize) 
     }
 }
 
-/// The start of a text, with an ellipsis if there is more.
-pub(crate) fn clipped(text: &str, characters: usize) -> String {
-    match text.char_indices().nth(characters) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -112,13 +100,10 @@ mod tests {
     #[test]
     fn numbers_are_short_and_exact_where_they_fit() {
         assert_eq!([0, 999, 1_000, -1_234_567].map(number), ["0", "999", "1,000", "-1,234,567"]);
-        assert_eq!(
-            [0, 999, 1_000, 1_250_000, 999_600].map(bytes),
-            ["0 B", "999 B", "1 kB", "1.2 MB", "1 MB"]
-        );
+        assert_eq!([999.0, 1_000.0, 1_250_000.0, 999_600.0].map(compact), ["999", "1k", "1.2M", "1M"]);
+        assert_eq!([-1, 0, 1_536].map(bytes), [UNKNOWN, "0 B", "1.50 KiB"]);
         assert_eq!([-5, 1_999, 2_000, 604_800_000].map(duration), ["0 ms", "1,999 ms", "2 s", "7 days"]);
         assert_eq!([count(1, "record"), count(2_000, "record")], ["1 record", "2,000 records"]);
         assert_eq!([some(1..3, 2), some(1..6, 2)], ["1, 2", "1, 2 and 3 more"]);
-        assert_eq!([clipped("äöü", 3), clipped("äöü", 2)], ["äöü", "äö…"]);
     }
 }

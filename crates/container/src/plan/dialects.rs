@@ -6,6 +6,7 @@ use super::files::{BITNAMI_DIRECTORY, BITNAMI_FILE, CONFLUENT_FILE};
 use super::listeners::{BOOTSTRAP, VOTERS};
 use super::setup::{Setup, is_true};
 use super::{ContainerHost, Values};
+use klamm_base::text::matches_wildcard;
 use klamm_config::ConfigError;
 use klamm_config::kafka3::Kafka3Translation;
 
@@ -121,18 +122,14 @@ const CONFLUENT_LAUNCH: &str = "/etc/confluent/docker/launch";
 /// Sourced by cp-kafka's scripts.
 const CONFLUENT_VARIABLES: &str = "/etc/confluent/docker/bash-config";
 
-fn matches(name: &str, pattern: &str) -> bool {
-    pattern.strip_suffix('*').map_or(name == pattern, |start| name.starts_with(start))
-}
-
 /// Names of the variables that match a pattern.
 fn matching(variables: &Values, pattern: &str) -> Vec<String> {
-    variables.keys().filter(|name| matches(name, pattern)).cloned().collect()
+    variables.keys().filter(|name| matches_wildcard(pattern, name)).cloned().collect()
 }
 
 /// True for a variable of cp-kafka that is not a key of klamm.
 pub(super) fn is_for_confluents_scripts(name: &str) -> bool {
-    APACHE.variables.iter().chain(CONFLUENT.variables).any(|(pattern, _)| matches(name, pattern))
+    APACHE.variables.iter().chain(CONFLUENT.variables).any(|(pattern, _)| matches_wildcard(pattern, name))
 }
 
 impl ImageDialect {

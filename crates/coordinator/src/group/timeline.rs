@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::any_group::AnyGroup;
 use super::core::GroupCore;
-use klamm_base::text::counted;
+use klamm_base::text::{clipped_to_bytes, counted};
 use klamm_base::types::TimestampMs;
 
 /// Number of steps that are kept of one group.
@@ -54,16 +54,11 @@ impl TimelineStep {
     ) -> Self {
         Self {
             group_id: Arc::clone(group_id),
-            member_id: member_id.map(truncated),
+            member_id: member_id.map(|id| clipped_to_bytes(id, TEXT_BYTES_MAX)),
             event,
-            cause: truncated(cause),
+            cause: clipped_to_bytes(cause, TEXT_BYTES_MAX),
         }
     }
-}
-
-fn truncated(text: &str) -> String {
-    let kept = &text[..text.floor_char_boundary(TEXT_BYTES_MAX)];
-    if kept.len() < text.len() { format!("{kept}…") } else { text.to_owned() }
 }
 
 fn duration(ms: i32) -> String {
@@ -88,7 +83,7 @@ pub(super) fn leave_reason(reason: Option<&str>, poll_interval_ms: i32) -> Strin
         Some(reason) if is_poll_timeout(reason) => {
             format!("it did not poll within max.poll.interval.ms ({})", duration(poll_interval_ms))
         }
-        reason => truncated(reason.unwrap_or_default()),
+        reason => clipped_to_bytes(reason.unwrap_or_default(), TEXT_BYTES_MAX),
     }
 }
 

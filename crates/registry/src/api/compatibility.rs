@@ -1,5 +1,6 @@
 //! Compatibility of a schema with a subject's versions.
 
+use klamm_base::text::clipped_to_bytes;
 use klamm_schema::{CompatibilityPolicy, Incompatibility, SchemaOrigin};
 use serde_json::json;
 
@@ -83,12 +84,10 @@ impl Decider<'_> {
                 faults.extend(self.rescaled(candidate, version));
             }
             if !faults.is_empty() {
-                let text = &version.definition.text;
-                let quoted = &text[..text.floor_char_boundary(QUOTED_BYTES)];
-                let rest = if quoted.len() < text.len() { "…" } else { "" };
+                let quoted = clipped_to_bytes(&version.definition.text, QUOTED_BYTES);
                 messages.extend(faults);
                 messages.push(format!("{{oldSchemaVersion: {}}}", version.number));
-                messages.push(format!("{{oldSchema: '{quoted}{rest}'}}"));
+                messages.push(format!("{{oldSchema: '{quoted}'}}"));
                 break;
             }
         }

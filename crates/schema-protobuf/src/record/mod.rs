@@ -11,6 +11,7 @@ mod wire;
 
 use std::collections::HashMap;
 
+use klamm_base::text::clipped;
 use klamm_schema::RecordError;
 use klamm_schema::value::{Notation, Shape};
 pub use layout::PoolLayout;
@@ -40,12 +41,7 @@ pub struct RecordFault {
 
 /// Text from a record, on one line and of limited length.
 fn excerpt(text: &str, characters: usize) -> String {
-    let mut excerpt: String =
-        text.chars().take(characters).map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect();
-    if text.chars().nth(characters).is_some() {
-        excerpt.push('…');
-    }
-    excerpt
+    clipped(text, characters).replace(char::is_control, "\u{fffd}")
 }
 
 impl RecordFault {

@@ -7,6 +7,7 @@ use rustls::pki_types::ServerName;
 use x509_parser::extensions::GeneralName;
 
 use super::certificate::Certificate;
+use klamm_base::text::matches_wildcard;
 
 /// Checks that a certificate names the server. The common name counts for a host name if there is no other DNS name,
 /// and never for an IP address.
@@ -63,25 +64,22 @@ pub(super) fn matches(pattern: &str, host: &str) -> bool {
     let pattern = pattern.to_ascii_lowercase();
     let host = host.to_ascii_lowercase();
     match (pattern.split_once('.'), host.split_once('.')) {
-        (Some((first, domain)), Some((label, rest))) => domain == rest && matches_label(first, label),
+        (Some((first, domain)), Some((label, rest))) => domain == rest && matches_wildcard(first, label),
         _ => pattern == host,
     }
 }
 
-/// True if a label of a host name matches a pattern in which `*` stands for any text.
-fn matches_label(pattern: &str, label: &str) -> bool {
-    let mut parts = pattern.split('*');
-    let prefix = parts.next().unwrap_or_default();
-    let suffix = parts.next_back();
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    let Some(mut rest) = label.strip_prefix(prefix) else { return false };
-    for part in parts {
-        let Some((_, after)) = rest.split_once(part) else { return false };
-        rest = after;
-    }
-
-    match suffix {
-        Some(suffix) => rest.ends_with(suffix),
-        None => rest.is_empty(),
+    #[test]
+    fn only_an_asterisk_in_the_first_label_is_a_wildcard() {
+        for pattern in ["*.kafka.test", "B*r-*.Kafka.test", "broker-1.kafka.test"] {
+            assert!(matches(pattern, "Broker-1.kafka.test"), "{pattern}");
+        }
+        for pattern in ["broker-?.kafka.test", "broker-\0.kafka.test", "broker-1.*.test", "*.test", "*"] {
+            assert!(!matches(pattern, "broker-1.kafka.test"), "{pattern:?}");
+        }
     }
 }

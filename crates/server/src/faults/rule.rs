@@ -9,11 +9,11 @@
 
 use std::time::Duration;
 
-use regex::Regex;
 use serde_json::Value;
 
 use super::{errors, json, scope};
 use klamm_base::error::ErrorCode;
+use klamm_base::text::matches_wildcard;
 use klamm_security::caller::Caller;
 
 /// Request as rules see it.
@@ -198,7 +198,6 @@ impl ClusterEvent {
     }
 
     /// True if the event deletes records or committed offsets.
-    #[doc(hidden)]
     #[must_use]
     pub fn deletes(&self) -> bool {
         matches!(self.name, "compact" | "delete-records" | "forget-offsets" | "recreate-topic")
@@ -230,7 +229,7 @@ pub struct FaultRule {
     pub text: String,
     /// Names of APIs; empty for all.
     apis: Vec<String>,
-    selectors: Vec<(RuleSelector, Glob)>,
+    selectors: Vec<(RuleSelector, String)>,
     pub skip: u64,
     pub limit: RuleLimit,
     /// Fraction of the matching requests to affect, from 0 to 1.
@@ -285,32 +284,13 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     klamm_base::types::datetime::parse_duration_ms(text).map(|ms| Duration::from_millis(ms.unsigned_abs()))
 }
 
-/// Pattern in which `*` matches any string.
-#[derive(Clone, Debug)]
-struct Glob {
-    text: String,
-    regex: Regex,
-}
-
-impl Glob {
-    fn is_match(&self, text: &str) -> bool {
-        self.regex.is_match(text)
-    }
-}
-
-fn glob(text: &str) -> Result<Glob, String> {
-    let pattern = regex::escape(text).replace("\\*", ".*");
-    let regex = Regex::new(&format!("^(?s:{pattern})$")).map_err(|error| error.to_string())?;
-    Ok(Glob { text: text.to_owned(), regex })
-}
-
 /// True if some string matches both patterns.
 fn overlap(first: &str, second: &str) -> bool {
     let Some((first_prefix, first_suffix)) = fixed_ends(first) else {
-        return glob(second).is_ok_and(|pattern| pattern.is_match(first));
+        return matches_wildcard(second, first);
     };
     let Some((second_prefix, second_suffix)) = fixed_ends(second) else {
-        return glob(first).is_ok_and(|pattern| pattern.is_match(second));
+        return matches_wildcard(first, second);
     };
 
     (first_prefix.starts_with(second_prefix) || second_prefix.starts_with(first_prefix))
@@ -339,7 +319,7 @@ struct RuleBuilder {
     apis: Vec<String>,
     /// All keywords so far.
     words: Vec<RuleKeyword>,
-    selectors: Vec<(RuleSelector, Glob)>,
+    selectors: Vec<(RuleSelector, String)>,
     skip: u64,
     limits: Vec<RuleLimit>,
     share: Option<f64>,
@@ -366,7 +346,7 @@ impl RuleBuilder {
         let value = value.unwrap_or_default();
         let Some(selector) = selector else { return self.add_setting(key, value) };
         scope::check_pattern(key, &value)?;
-        self.selectors.push((selector, glob(&value)?));
+        self.selectors.push((selector, value));
         Ok(())
     }
 
@@ -501,7 +481,9 @@ impl FaultRule {
 
     /// True unless the rule has this filter and the value does not match it.
     pub fn accepts(&self, filter: &str, value: &str) -> bool {
-        self.selectors.iter().all(|(selector, pattern)| selector.name() != filter || pattern.is_match(value))
+        self.selectors
+            .iter()
+            .all(|(selector, pattern)| selector.name() != filter || matches_wildcard(pattern, value))
     }
 
     /// True if the rule applies to this API.
@@ -526,9 +508,9 @@ impl FaultRule {
         }
 
         let matches_connection = self.selectors.iter().all(|(selector, pattern)| match selector {
-            RuleSelector::Client => pattern.is_match(call.client),
-            RuleSelector::User => pattern.is_match(call.user),
-            RuleSelector::Node => pattern.is_match(&call.node.to_string()),
+            RuleSelector::Client => matches_wildcard(pattern, call.client),
+            RuleSelector::User => matches_wildcard(pattern, call.user),
+            RuleSelector::Node => matches_wildcard(pattern, &call.node.to_string()),
             RuleSelector::Topic
             | RuleSelector::Partition
             | RuleSelector::Group
@@ -558,13 +540,13 @@ impl FaultRule {
     }
 
     /// True if every request that this rule matches also matches the pattern of another rule.
-    fn stays_within(&self, selector: RuleSelector, pattern: &Glob) -> bool {
-        if pattern.text == "*" && selector.is_about_connection() {
+    fn stays_within(&self, selector: RuleSelector, pattern: &str) -> bool {
+        if pattern == "*" && selector.is_about_connection() {
             return true;
         }
         // Only a `*` matches the `*` in this rule's text, so a match proves that `pattern` is the wider one.
         self.selectors.iter().any(|(own_selector, own_pattern)| {
-            *own_selector == selector && pattern.is_match(&own_pattern.text)
+            *own_selector == selector && matches_wildcard(pattern, own_pattern)
         })
     }
 
@@ -580,8 +562,9 @@ impl FaultRule {
     /// True if the rule matches this target of a request.
     #[must_use]
     pub fn hits(&self, target: &FaultTarget) -> bool {
-        let matches =
-            |pattern: &Glob, name: &Option<String>| name.as_ref().is_some_and(|name| pattern.is_match(name));
+        let matches = |pattern: &str, name: &Option<String>| {
+            name.as_ref().is_some_and(|name| matches_wildcard(pattern, name))
+        };
         self.selectors.iter().all(|(selector, pattern)| match selector {
             RuleSelector::Topic => matches(pattern, &target.topic),
             RuleSelector::Partition => {
@@ -643,6 +626,14 @@ mod tests {
             assert_eq!(rule(text).fits(&call, &targets), fits, "{text}");
         }
         assert!(rule("* cut").fits(&call, &[]) && !rule("* topic=* cut").fits(&call, &[]));
+    }
+
+    #[test]
+    fn a_question_mark_is_no_wildcard() {
+        let rule = rule("JoinGroup group=a?* cut");
+        let hits =
+            |group: &str| rule.hits(&FaultTarget { group: Some(group.to_owned()), ..FaultTarget::default() });
+        assert_eq!(["a?c", "abc"].map(hits), [true, false]);
     }
 
     #[test]

@@ -1,6 +1,5 @@
 //! Rate limit for log lines that a client can cause. One that retries without a pause gets one line, not thousands.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -66,14 +65,6 @@ impl FailureLog {
 
         addresses.insert(address, RecentFailures { logged_ms: now_ms, unlogged: 0 });
         Some(0)
-    }
-}
-
-/// Text of a client, cut to a number of characters.
-pub(super) fn shortened(text: &str, chars_max: usize) -> Cow<'_, str> {
-    match text.char_indices().nth(chars_max) {
-        Some((end, _)) => format!("{}…", &text[..end]).into(),
-        None => text.into(),
     }
 }
 

@@ -15,11 +15,11 @@ use super::listener::ListenerSecurity;
 use super::login_pool::{ClaimedIdentity, QUEUED_MAX};
 use super::users::{ListenerCredentials, LoginThread};
 use crate::node::BrokerHandles;
-use crate::node::failure_log::{ClientFailureKind, shortened};
+use crate::node::failure_log::ClientFailureKind;
 use klamm_activity::explain::connection::ConnectionStage;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::metrics::LoginEvent;
 use klamm_base::process::end::catch_panic;
+use klamm_base::text::clipped;
 use klamm_metadata::MetadataImage;
 use klamm_security::principal::NODE_USER;
 use klamm_security::sasl::server::Authentication;
@@ -254,7 +254,7 @@ fn lifetime_ms(
 }
 
 fn describe(mechanism: Mechanism, refusal: &LoginRefusal) -> String {
-    let user = refusal.user.as_deref().map(|user| format!(" as {}", shortened(user, USER_CHARS_MAX)));
+    let user = refusal.user.as_deref().map(|user| format!(" as {}", clipped(user, USER_CHARS_MAX)));
     format!("{mechanism}{}: {}", user.unwrap_or_default(), refusal.reason)
 }
 
@@ -292,7 +292,7 @@ impl AuthenticationContext<'_> {
                 (ClientFailureKind::Unavailable, LoginEvent::Unavailable, "cannot authenticate now")
             }
             LoginFailure::Abandoned(reason) => {
-                klamm_base::debug!(%peer, %listener, %reason, "disconnected during authentication");
+                tracing::debug!(%peer, %listener, %reason, "disconnected during authentication");
                 return;
             }
         };
@@ -301,11 +301,11 @@ impl AuthenticationContext<'_> {
         let now_ms = broker.clock.monotonic_ms();
         if let Some(more) = broker.logins.failures.count(kind, peer.ip(), now_ms) {
             let reason = failure.reason();
-            let reason = shortened(&reason, REASON_CHARS_MAX);
-            klamm_base::info!(%peer, %listener, %reason, more, "{message}");
+            let reason = clipped(&reason, REASON_CHARS_MAX);
+            tracing::info!(%peer, %listener, %reason, more, "{message}");
         }
 
-        broker.clock.sleep_to(now_ms + delay_ms).await;
+        broker.clock.sleep_until(now_ms + delay_ms).await;
     }
 }
 

@@ -3,6 +3,7 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bigdecimal::{BigDecimal, ToPrimitive as _, Zero as _};
+use klamm_base::text::clipped;
 use klamm_schema::json::java_double;
 use klamm_schema::value::decimal;
 use klamm_schema::value::time::Temporal;
@@ -16,9 +17,7 @@ use crate::functions::time;
 const EXCERPT_CHARS: usize = 60;
 
 pub fn mismatch(found: &str, sql_type: &SqlType) -> String {
-    let excerpt: String = found.chars().take(EXCERPT_CHARS).collect();
-    let ellipsis = if excerpt.len() < found.len() { "…" } else { "" };
-    format!("expected {sql_type}, but found {excerpt}{ellipsis}")
+    format!("expected {sql_type}, but found {}", clipped(found, EXCERPT_CHARS))
 }
 
 pub fn value_mismatch(value: &Value, sql_type: &SqlType) -> String {

@@ -16,6 +16,7 @@ use crate::continuous::formats::{FormatError, RecordEncoder};
 use crate::continuous::operators::StateRecord;
 use crate::continuous::types::TypedRecord;
 use klamm_base::clock::Clock;
+use klamm_base::text::clipped;
 use klamm_base::types::{Offset, TimestampMs};
 use klamm_client::producer::{ProducerRecord, TopicRecords, partition_for_key};
 
@@ -147,9 +148,7 @@ impl ScriptOutbox {
     }
 
     pub fn list_skipped(&mut self, mut entry: SkippedEntry<'_>) -> Result<(), Halt> {
-        if let Some((end, _)) = entry.message.char_indices().nth(MESSAGE_CHARACTERS_MAX) {
-            entry.message.replace_range(end.., "…");
-        }
+        entry.message = clipped(&entry.message, MESSAGE_CHARACTERS_MAX);
         let value = serde_json::to_vec(&entry).map_err(std::io::Error::from)?;
 
         *self.counts.skipped.entry(entry.reason).or_default() += 1;

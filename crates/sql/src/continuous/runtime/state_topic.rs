@@ -16,6 +16,7 @@ use super::input::TopicInput;
 use super::status::StatusReporter;
 use crate::continuous::operators::{QueryCore, StateRecord, is_state_key};
 use crate::continuous::planner::ExternalDefinitions;
+use klamm_base::text::clipped;
 use klamm_base::types::{Offset, TimestampMs, invalid_topic_name};
 use klamm_client::admin::configs::{self, ConfigResourceKind};
 use klamm_client::admin::topics::NewTopic;
@@ -113,10 +114,7 @@ impl ScriptRecord {
 fn abbreviated(statement: &str) -> String {
     const CHARACTERS_MAX: usize = 200;
     let statement = statement.trim_end_matches([' ', ';']);
-    match statement.char_indices().nth(CHARACTERS_MAX) {
-        Some((end, _)) => format!("\"{}…\"", &statement[..end]),
-        None => format!("\"{statement}\""),
-    }
+    format!("\"{}\"", clipped(statement, CHARACTERS_MAX))
 }
 
 /// Offsets are listed by partition.
