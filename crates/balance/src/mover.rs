@@ -11,6 +11,7 @@ use crate::progress::MoveProgress;
 use crate::report::say;
 use crate::survey::{self, about, is_too_new};
 use crate::throttle::Throttle;
+use klamm_base::clock::Backoff;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TopicPartition;
 use klamm_client::admin::nodes::retry_through_failover;
@@ -67,7 +68,7 @@ impl<'a> Mover<'a> {
     async fn drive(&mut self, mut pending: Vec<Move>, mut progress: MoveProgress) -> Result<bool, Failure> {
         let are_ours = !pending.is_empty();
         let mut is_whole = true;
-        let mut pause = PAUSE_MIN;
+        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         let mut unblocked = Instant::now();
 
         while !pending.is_empty() || !self.running.is_empty() {
@@ -94,8 +95,10 @@ impl<'a> Mover<'a> {
             is_whole &= self.start(next, &moving).await?;
             progress.update(self.cluster, &self.running, self.throttle.has_rate()).await;
 
-            pause = if has_advanced { PAUSE_MIN } else { (pause * 2).min(PAUSE_MAX) };
-            sleep(pause).await;
+            if has_advanced {
+                backoff.reset();
+            }
+            sleep(backoff.next_pause()).await;
         }
 
         progress.end();

@@ -23,7 +23,7 @@ use super::failure::{Failure, check, refuse};
 use crate::security::PeerSecurity;
 use crate::transport::{Tcp, Transport};
 use crate::{Address, ClientError, Peer, PeerOptions, versions_request};
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Backoff, Clock};
 use klamm_base::error::ErrorCode;
 use klamm_base::process::streams;
 use klamm_base::types::{NodeId, TopicPartition};
@@ -98,7 +98,7 @@ impl Cluster {
                 seeds.iter().map(|address| Peer::new(address.clone(), options.clone())).collect();
 
             let deadline = Instant::now() + config.api_timeout;
-            let mut pause = RETRY_BACKOFF;
+            let mut backoff = Backoff::new(RETRY_BACKOFF, CONNECT_BACKOFF_MAX);
             let mut is_reported = false;
             loop {
                 let mut failure = None;
@@ -134,6 +134,7 @@ impl Cluster {
                 let Some(failure) = failure else {
                     return Err(Failure::Usage(format!("\"{servers}\" names no server: expected HOST:PORT")));
                 };
+                let pause = backoff.next_pause();
                 if !failure.is_temporary() || Instant::now() + pause > deadline {
                     return Err(failure);
                 }
@@ -146,7 +147,6 @@ impl Cluster {
                     is_reported = true;
                 }
                 sleep(pause).await;
-                pause = (pause * 2).min(CONNECT_BACKOFF_MAX);
             }
         })
     }

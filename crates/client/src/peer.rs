@@ -6,14 +6,14 @@ use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use rand::Rng as _;
+use rand::RngExt as _;
 use tokio::sync::{mpsc, oneshot};
 
 use super::connection::{EncodeBody, PeerCall, PeerConnection};
 use super::security::PeerSecurity;
 use super::transport::{Link, Tcp, Transport};
 use super::{Address, ClientError};
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Backoff, Clock, MonotonicMs};
 use klamm_protocol::messages::{Body as _, Request};
 
 /// Number of requests that wait for a connection before further callers have to wait.
@@ -167,7 +167,7 @@ impl Peer {
             };
             tokio::select! {
                 result = exchange => result,
-                () = self.clock.sleep_to(deadline_ms) => Err(ClientError::TimedOut(timeout_ms)),
+                () = self.clock.sleep_until(deadline_ms) => Err(ClientError::TimedOut(timeout_ms)),
             }
         })
     }
@@ -180,10 +180,11 @@ async fn run(
     options: PeerOptions,
     mut calls: mpsc::Receiver<PeerCall>,
 ) {
-    let mut failures = 0;
+    let limit_ms = options.reconnect_backoff_max_ms.max(options.reconnect_backoff_ms);
+    let mut backoff = Backoff::from_ms(options.reconnect_backoff_ms, limit_ms);
     let mut not_before_ms = MonotonicMs::MIN;
     while let Some(call) = calls.recv().await {
-        options.clock.sleep_to(not_before_ms).await;
+        options.clock.sleep_until(not_before_ms).await;
         // Its caller has given up, and may be a node that has stopped since.
         if call.responder.is_closed() {
             continue;
@@ -197,7 +198,7 @@ async fn run(
                 let ready = if options.negotiate { connection.negotiate().await } else { Ok(()) };
                 match ready {
                     Ok(()) => {
-                        failures = 0;
+                        backoff.reset();
                         connection.run(call, &mut calls).await;
                         not_before_ms = options.clock.monotonic_ms() + options.reconnect_backoff_ms;
                         continue;
@@ -207,8 +208,7 @@ async fn run(
             }
         };
 
-        not_before_ms = options.clock.monotonic_ms() + backoff_ms(&options, failures);
-        failures += 1;
+        not_before_ms = options.clock.monotonic_ms() + with_jitter(backoff.next_pause_ms());
         let _ = call.responder.send(Err(error.clone()));
         while let Ok(call) = calls.try_recv() {
             let _ = call.responder.send(Err(error.clone()));
@@ -216,10 +216,8 @@ async fn run(
     }
 }
 
-fn backoff_ms(options: &PeerOptions, failures: u32) -> i64 {
-    let factor = 1_i64.checked_shl(failures.min(20)).unwrap_or(1);
-    let at_most_ms = options.reconnect_backoff_max_ms.max(options.reconnect_backoff_ms);
-    let backoff_ms = options.reconnect_backoff_ms.saturating_mul(factor).min(at_most_ms);
+/// As in Kafka's clients, the jitter can also shorten a pause.
+fn with_jitter(backoff_ms: i64) -> i64 {
     let jitter = 1.0 + rand::rng().random_range(-BACKOFF_JITTER..=BACKOFF_JITTER);
     #[expect(clippy::cast_possible_truncation, clippy::cast_precision_loss, reason = "milliseconds")]
     let jittered_ms = (backoff_ms as f64 * jitter) as i64;

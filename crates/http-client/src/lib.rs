@@ -12,10 +12,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::Retryable as _;
 use reqwest::redirect::Policy;
 use reqwest::{Client, Proxy, Response, StatusCode, Url};
 use tokio::time::Instant;
 
+use klamm_base::clock::Backoff;
 use klamm_security::tls::TlsSettings;
 pub use proxy::Proxies;
 
@@ -184,21 +186,19 @@ impl RetryBackoff {
     ///
     /// # Errors
     /// The last failure.
-    pub async fn retry<T, F>(self, mut attempt: impl FnMut() -> F) -> Result<T, HttpFailure>
+    pub async fn retry<T, F>(self, attempt: impl FnMut() -> F) -> Result<T, HttpFailure>
     where
         F: Future<Output = Result<T, HttpFailure>>,
     {
         let began = Instant::now();
-        let mut pause = self.first;
-        loop {
-            let outcome = attempt().await;
-            let time_left = self.total.saturating_sub(began.elapsed());
-            if time_left.is_zero() || !outcome.as_ref().is_err_and(|failure| !failure.is_permanent) {
-                return outcome;
-            }
-
-            tokio::time::sleep(pause.min(time_left)).await;
-            pause = pause.saturating_mul(2);
-        }
+        attempt
+            .retry(Backoff::new(self.first, self.total))
+            .sleep(tokio::time::sleep)
+            .when(|failure| !failure.is_permanent)
+            .adjust(|_, pause| {
+                let time_left = self.total.saturating_sub(began.elapsed());
+                if time_left.is_zero() { None } else { Some(pause?.min(time_left)) }
+            })
+            .await
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use backon::Retryable as _;
 use futures_util::future::BoxFuture;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{Method, StatusCode, Url};
@@ -11,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{Definition, Error, RegistryClientSettings, SchemaId};
+use klamm_base::clock::Backoff;
 use klamm_http_client::HttpFailure;
 use klamm_schema::limits::TOTAL_BYTES;
 
@@ -243,38 +245,45 @@ impl<'a> RegistryCall<'a> {
 impl Http {
     /// Tries each server in turn, and all of them again after a pause. Every call is idempotent.
     async fn send(&self, call: &RegistryCall<'_>) -> Result<(Url, StatusCode, Vec<u8>), Error> {
-        let RegistryClientSettings { servers, retries, first_pause, longest_pause, .. } = &self.settings;
-        let mut retries_left = *retries;
-        let mut pause = *first_pause;
+        let RegistryClientSettings { retries, first_pause, longest_pause, .. } = self.settings;
+        let pauses = Backoff::new(first_pause, longest_pause).take(retries as usize);
 
-        loop {
-            let mut reasons = Vec::new();
-            let mut is_permanent = true;
-            let first = self.current.load(Ordering::Relaxed);
-            for index in (first..servers.len()).chain(0..first) {
-                match self.attempt(index, call).await {
-                    Ok((status, body)) => {
-                        self.current.store(index, Ordering::Relaxed);
-                        return Ok((servers[index].0.clone(), status, body));
-                    }
-                    Err(failure) => {
-                        is_permanent &= failure.is_permanent;
-                        reasons.push(format!("{}: {failure}", servers[index].0));
-                    }
+        let response = (|| self.attempt_each_server(call))
+            .retry(pauses)
+            .sleep(tokio::time::sleep)
+            .when(|failure| !failure.is_permanent)
+            .await;
+        response.map_err(|failure| {
+            Error::Unavailable(format!(
+                "the schema registry is unavailable ({failure}). Check that it runs, schema.registry.url, and for https \
+                 schema.registry.ssl.truststore.location"
+            ))
+        })
+    }
+
+    /// Starts with the server that answered last. The failure is permanent if that of every server is.
+    async fn attempt_each_server(
+        &self,
+        call: &RegistryCall<'_>,
+    ) -> Result<(Url, StatusCode, Vec<u8>), HttpFailure> {
+        let servers = &self.settings.servers;
+        let first = self.current.load(Ordering::Relaxed);
+
+        let mut reasons = Vec::new();
+        let mut is_permanent = true;
+        for index in (first..servers.len()).chain(0..first) {
+            match self.attempt(index, call).await {
+                Ok((status, body)) => {
+                    self.current.store(index, Ordering::Relaxed);
+                    return Ok((servers[index].0.clone(), status, body));
+                }
+                Err(failure) => {
+                    is_permanent &= failure.is_permanent;
+                    reasons.push(format!("{}: {failure}", servers[index].0));
                 }
             }
-
-            if retries_left == 0 || is_permanent {
-                return Err(Error::Unavailable(format!(
-                    "the schema registry is unavailable ({}). Check that it runs, schema.registry.url, and for https \
-                     schema.registry.ssl.truststore.location",
-                    reasons.join("; ")
-                )));
-            }
-            tokio::time::sleep(pause.min(*longest_pause)).await;
-            retries_left -= 1;
-            pause = pause.saturating_mul(2);
         }
+        Err(HttpFailure { reason: reasons.join("; "), is_permanent })
     }
 
     /// Returns a response that another server would give too.

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use uuid::Uuid;
 
+use klamm_base::clock::Backoff;
 use klamm_base::types::{LeaderEpoch, NodeId, Offset};
 use klamm_protocol::batch::BatchView;
 use klamm_registry::TOPIC;
@@ -115,19 +116,14 @@ pub fn check_start(start: Offset) -> Result<(), Unavailable> {
 }
 
 /// Pauses between attempts, which double up to a limit.
-pub struct RegistryBackoff {
-    next: Duration,
-    limit: Duration,
-}
+pub struct RegistryBackoff(Backoff);
 
 impl RegistryBackoff {
     pub fn up_to(limit: Duration) -> Self {
-        Self { next: Duration::from_millis(1), limit }
+        Self(Backoff::new(Duration::from_millis(1), limit))
     }
 
     pub async fn pause(&mut self) {
-        let pause = self.next;
-        self.next = (pause * 2).min(self.limit);
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(self.0.next_pause()).await;
     }
 }

@@ -19,7 +19,7 @@ use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
 use super::fetcher::{ReplicationContext, purpose_of};
-use klamm_base::clock::MonotonicClock as _;
+use klamm_base::clock::Backoff;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicIdPartition};
 use klamm_client::ControllerChannel;
@@ -213,7 +213,7 @@ impl DirectoryReportState {
         if !lost.is_empty() {
             let advice =
                 "if the former data directory still exists, stop this node now and start it with that one";
-            klamm_base::error!(partitions = %ShortList(&lost), advice, "no replica has the records of these partitions, so they restart empty");
+            tracing::error!(partitions = %ShortList(&lost), advice, "no replica has the records of these partitions, so they restart empty");
         }
         reports
     }
@@ -260,7 +260,7 @@ impl DirectoryReporter {
     /// Runs for ever; dropping the future stops it.
     pub async fn run(&self, environment: &ReplicationContext, channel: &ControllerChannel) {
         let mut health = environment.logs.store().health();
-        let mut pause_ms = RETRY_MS;
+        let mut backoff = Backoff::from_ms(RETRY_MS, RETRY_MAX_MS);
         loop {
             let current_health = health.borrow_and_update().clone();
             let least_purpose = [WritePurpose::Records, WritePurpose::State, WritePurpose::Metadata]
@@ -279,10 +279,9 @@ impl DirectoryReporter {
                     }
                 }
             } else if self.send(environment, channel, reports).await {
-                pause_ms = RETRY_MS;
+                backoff.reset();
             } else {
-                environment.clock.sleep_for(pause_ms).await;
-                pause_ms = (2 * pause_ms).min(RETRY_MAX_MS);
+                environment.clock.sleep_for(backoff.next_pause_ms()).await;
             }
         }
     }
@@ -336,12 +335,12 @@ impl DirectoryReporter {
             let response = match channel.call(request, 0..=0, timeout_ms).await {
                 Ok(response) => response,
                 Err(error) => {
-                    klamm_base::warn!(%error, "AssignReplicasToDirs request failed");
+                    tracing::warn!(%error, "AssignReplicasToDirs request failed");
                     break;
                 }
             };
             if let Some(code) = ErrorCode::try_from_code(response.error_code) {
-                klamm_base::warn!(%code, "AssignReplicasToDirs request refused");
+                tracing::warn!(%code, "AssignReplicasToDirs request refused");
                 break;
             }
             self.record_accepted(response, &mut unaccepted);
@@ -372,7 +371,7 @@ impl DirectoryReporter {
                 unwritable += usize::from(report.directory == LOST);
             }
         }
-        klamm_base::info!(replicas, unwritable, "replicas assigned to directories");
+        tracing::info!(replicas, unwritable, "replicas assigned to directories");
     }
 }
 

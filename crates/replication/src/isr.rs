@@ -8,7 +8,7 @@ use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionDa
 use uuid::Uuid;
 
 use super::fetcher::ReplicationContext;
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Backoff, MonotonicMs};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicIdPartition};
 use klamm_client::ControllerChannel;
@@ -34,16 +34,16 @@ pub async fn run(environment: Arc<ReplicationContext>, channel: Arc<ControllerCh
     let mut sweep_ms = clock.monotonic_ms() + sweep_interval_ms;
     let mut pending: BTreeMap<TopicIdPartition, PendingIsrChange> = BTreeMap::new();
     let mut retry_ms = MonotonicMs::MAX;
-    let mut pause_ms = RETRY_MS;
+    let mut backoff = Backoff::from_ms(RETRY_MS, RETRY_MAX_MS);
 
     loop {
         let candidates = tokio::select! {
             joins = environment.logs.isr_candidates() => joins,
-            () = clock.sleep_to(sweep_ms) => {
+            () = clock.sleep_until(sweep_ms) => {
                 sweep_ms = clock.monotonic_ms() + sweep_interval_ms;
                 environment.logs.all()
             }
-            () = clock.sleep_to(retry_ms) => Vec::new(),
+            () = clock.sleep_until(retry_ms) => Vec::new(),
         };
         collect_proposals(&mut pending, candidates);
 
@@ -51,11 +51,10 @@ pub async fn run(environment: Arc<ReplicationContext>, channel: Arc<ControllerCh
         while !pending.is_empty() {
             let must_retry = send(&environment, &channel, &mut pending).await;
             if must_retry {
-                retry_ms = clock.monotonic_ms() + pause_ms;
-                pause_ms = (2 * pause_ms).min(RETRY_MAX_MS);
+                retry_ms = clock.monotonic_ms() + backoff.next_pause_ms();
                 break;
             }
-            pause_ms = RETRY_MS;
+            backoff.reset();
         }
     }
 }
@@ -86,12 +85,12 @@ async fn send(
     let response = match channel.call(request, 3..=3, timeout_ms).await {
         Ok(response) => response,
         Err(error) => {
-            klamm_base::warn!(%error, "AlterPartition request failed");
+            tracing::warn!(%error, "AlterPartition request failed");
             return true;
         }
     };
     if let Some(code) = ErrorCode::try_from_code(response.error_code) {
-        klamm_base::warn!(%code, "AlterPartition request refused");
+        tracing::warn!(%code, "AlterPartition request refused");
         return true;
     }
 
@@ -104,7 +103,7 @@ async fn send(
             let result = match ErrorCode::try_from_code(partition.error_code) {
                 None => {
                     let isr: Vec<NodeId> = partition.isr.iter().map(|id| id.0).collect();
-                    klamm_base::info!(partition = log.name(), ?isr, "ISR changed");
+                    tracing::info!(partition = log.name(), ?isr, "ISR changed");
                     Ok(IsrAccepted {
                         leader_epoch: partition.leader_epoch,
                         partition_epoch: partition.partition_epoch,
@@ -112,7 +111,7 @@ async fn send(
                     })
                 }
                 Some(code) => {
-                    klamm_base::info!(partition = log.name(), %code, "ISR change refused");
+                    tracing::info!(partition = log.name(), %code, "ISR change refused");
                     Err(code)
                 }
             };

@@ -23,7 +23,7 @@ use super::leader::{self, LeaderPartitionData, ReplicaFetchLimits};
 use super::manager::address;
 use super::recovery::partition_of;
 use super::session::{SessionFetch, SessionPartition};
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Backoff, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode, StorageError, name};
 use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, LeaderEpoch, NodeId, Offset, TopicIdPartition};
 use klamm_client::{ClientError, Peer};
@@ -112,8 +112,8 @@ struct RepairJob {
     last_partition_epoch: Option<i32>,
     last_damage: LogDamage,
     due_ms: Option<MonotonicMs>,
-    /// Pause after the last attempt if it failed, otherwise 0.
-    pause_ms: i64,
+    /// `None` unless the last attempt failed.
+    backoff: Option<Backoff>,
     /// The last error that was logged.
     warning: String,
     /// Other replicas, each with an offset that it could not read.
@@ -127,23 +127,24 @@ struct RepairJob {
 
 impl RepairJob {
     fn is_copying(&self) -> bool {
-        self.replacement.is_some() && self.pause_ms == 0
+        self.replacement.is_some() && self.backoff.is_none()
     }
 
     /// Schedules the next attempt: after the delay that the last one returned, or with a backoff if it failed.
     fn schedule(&mut self, log: &Partition, result: Result<i64, RepairError>, now_ms: MonotonicMs) {
         match result {
             Ok(delay_ms) => {
-                self.pause_ms = 0;
+                self.backoff = None;
                 self.due_ms = Some(now_ms + delay_ms);
             }
             Err(error) => {
-                self.pause_ms = (2 * self.pause_ms).clamp(RETRY_MS, RETRY_MAX_MS);
-                self.due_ms = Some(now_ms + self.pause_ms);
+                let backoff = self.backoff.get_or_insert_with(|| Backoff::from_ms(RETRY_MS, RETRY_MAX_MS));
+                let pause_ms = backoff.next_pause_ms();
+                self.due_ms = Some(now_ms + pause_ms);
 
                 let error = error.to_string();
-                if self.pause_ms >= WARN_FROM_MS && error != self.warning {
-                    klamm_base::warn!(partition = log.name(), error, "cannot repair the replica yet");
+                if pause_ms >= WARN_FROM_MS && error != self.warning {
+                    tracing::warn!(partition = log.name(), error, "cannot repair the replica yet");
                     self.warning = error;
                 }
             }
@@ -251,7 +252,7 @@ impl RepairTask {
             tokio::select! {
                 () = self.changed.notified() => {}
                 () = environment.logs.damage_changed() => {}
-                () = clock.sleep_to(due_ms.unwrap_or(MonotonicMs::MAX)), if due_ms.is_some() => {}
+                () = clock.sleep_until(due_ms.unwrap_or(MonotonicMs::MAX)), if due_ms.is_some() => {}
             }
         }
     }
@@ -483,7 +484,7 @@ impl RepairAttempt<'_> {
         self.blocking(|_, log| log.review_corrupt_ranges()).await?;
         let damage = self.log.damage();
         if damage.is_empty() {
-            klamm_base::info!(partition = self.log.name(), "replica repaired");
+            tracing::info!(partition = self.log.name(), "replica repaired");
         }
         if !damage.corrupt_ranges.is_empty() {
             return Err(RepairError::NoSource { offsets: damage.offsets().to_string() });
@@ -569,7 +570,7 @@ impl RepairAttempt<'_> {
         if self.log.leader_epoch() != partition.leader_epoch || self.log.offsets().log_end != log_end_before {
             return Err(RepairError::LogChanged);
         }
-        klamm_base::info!(partition = self.log.name(), leader = partition.leader, "copying the leader's log");
+        tracing::info!(partition = self.log.name(), leader = partition.leader, "copying the leader's log");
         Ok(Some(Arc::new(replacement)))
     }
 
@@ -587,14 +588,14 @@ impl RepairAttempt<'_> {
             let offset = replacement.copy().offsets().log_end;
 
             let is_throttled = environment.is_throttled(self.log);
-            if is_throttled && environment.fetched.is_exceeded(environment.clock.raw_monotonic_ms()) {
+            if is_throttled && environment.fetched.is_exceeded(environment.clock.monotonic_ms().get()) {
                 return Ok(THROTTLE_MS);
             }
             let response = self.fetch(leader, offset, identity).await?;
             if is_throttled {
                 environment
                     .fetched
-                    .record(response.records.len() as u64, environment.clock.raw_monotonic_ms());
+                    .record(response.records.len() as u64, environment.clock.monotonic_ms().get());
             }
 
             if let PartitionFetchResult::Error(code) = response.fetched
@@ -610,7 +611,7 @@ impl RepairAttempt<'_> {
             let Some(replacement) = self.job.replacement.take() else { break };
             let is_complete = self.append_to_copy(Arc::clone(&replacement), partition, response).await?;
             if is_complete {
-                klamm_base::info!(partition = self.log.name(), "replica repaired");
+                tracing::info!(partition = self.log.name(), "replica repaired");
                 break;
             }
 

@@ -3,6 +3,7 @@
 //! A clock has two readings. The wall clock timestamps records, and may jump when it is set or a laptop resumes from
 //! sleep. The monotonic clock measures durations and deadlines, so that such a jump does not expire all sessions.
 
+mod backoff;
 mod monotonic;
 mod virtual_clock;
 
@@ -10,7 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-pub use monotonic::{MonotonicClock, MonotonicMs};
+pub use backoff::Backoff;
+pub use monotonic::MonotonicMs;
 use tokio::sync::watch;
 pub use virtual_clock::VirtualClock;
 pub use virtual_clock::VirtualClockReading;
@@ -63,17 +65,11 @@ impl Clock {
     }
 
     /// Monotonic clock: milliseconds since an arbitrary origin, unaffected by changes to the wall clock.
-    pub fn raw_monotonic_ms(&self) -> i64 {
-        match &self.0 {
+    pub fn monotonic_ms(&self) -> MonotonicMs {
+        MonotonicMs::new(match &self.0 {
             ClockSource::System(start) => milliseconds(start.elapsed()),
             ClockSource::Virtual(now) => *now.monotonic.borrow(),
-        }
-    }
-
-    #[doc(hidden)]
-    #[deprecated = "renamed to `raw_monotonic_ms`"]
-    pub fn steady_ms(&self) -> i64 {
-        self.raw_monotonic_ms()
+        })
     }
 
     /// Advances a virtual clock and wakes the tasks that wait for that time.
@@ -101,19 +97,24 @@ impl Clock {
     }
 
     /// Waits until the monotonic clock reaches `deadline_ms`. Cancel safe.
-    pub async fn sleep_until(&self, deadline_ms: i64) {
+    pub async fn sleep_until(&self, deadline_ms: MonotonicMs) {
         match &self.0 {
             ClockSource::System(_) => {
-                let left_ms = deadline_ms.saturating_sub(self.raw_monotonic_ms());
+                let left_ms = deadline_ms - self.monotonic_ms();
                 if let Ok(left_ms @ 1..) = u64::try_from(left_ms) {
                     tokio::time::sleep(Duration::from_millis(left_ms)).await;
                 }
             }
             ClockSource::Virtual(now) => {
                 // The sender lives in `self`, so only the deadline ends the wait.
-                let _ = now.monotonic.subscribe().wait_for(|now| *now >= deadline_ms).await;
+                let _ = now.monotonic.subscribe().wait_for(|now| *now >= deadline_ms.get()).await;
             }
         }
+    }
+
+    /// Waits for a duration that begins with the call, not with the first poll. Cancel safe.
+    pub fn sleep_for(&self, duration_ms: i64) -> impl Future<Output = ()> + Send {
+        self.sleep_until(self.monotonic_ms() + duration_ms)
     }
 }
 
@@ -129,7 +130,7 @@ mod tests {
     async fn virtual_time_passes_only_by_advance() {
         let clock = Clock::virtual_at(1_000);
         let other = clock.clone();
-        let sleeper = tokio::spawn(async move { other.sleep_until(1_500).await });
+        let sleeper = tokio::spawn(async move { other.sleep_until(MonotonicMs::new(1_500)).await });
         clock.advance(499);
         tokio::task::yield_now().await;
         assert!(!sleeper.is_finished());
@@ -137,6 +138,6 @@ mod tests {
         sleeper.await.expect("the sleeper ends");
         assert_eq!(clock.now_ms(), 1_500);
         clock.set_wall(-700);
-        assert_eq!((clock.now_ms(), clock.raw_monotonic_ms()), (800, 1_500));
+        assert_eq!((clock.now_ms(), clock.monotonic_ms().get()), (800, 1_500));
     }
 }

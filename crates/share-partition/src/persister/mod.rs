@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use klamm_base::clock::{Clock, MonotonicClock as _};
+use klamm_base::clock::{Backoff, Clock};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::{LeaderEpoch, NodeId, Offset};
 use klamm_client::{Outbox, Peer};
@@ -116,7 +116,7 @@ impl Persister {
         request: ShareStateRequest,
     ) -> Result<ShareStateResponse, ApiError> {
         let until_ms = self.clock.monotonic_ms() + RETRY_TIMEOUT_MS;
-        let mut backoff_ms = BACKOFF_MS;
+        let mut backoff = Backoff::from_ms(BACKOFF_MS, BACKOFF_MAX_MS);
         loop {
             let reply = self.send_once(&key, &request).await;
             let Err(error) = &reply else { return reply };
@@ -124,11 +124,10 @@ impl Persister {
             if now_ms >= until_ms || !self.is_retriable(&key, error.code) {
                 return reply;
             }
-            let again = self.clock.sleep_to((now_ms + backoff_ms).min(until_ms));
+            let again = self.clock.sleep_until((now_ms + backoff.next_pause_ms()).min(until_ms));
             if self.stopped.run_until_cancelled(again).await.is_none() {
                 return reply;
             }
-            backoff_ms = (backoff_ms * 2).min(BACKOFF_MAX_MS);
         }
     }
 

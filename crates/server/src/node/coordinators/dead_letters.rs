@@ -6,12 +6,12 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use klamm_base::clock::MonotonicClock as _;
-use klamm_base::{info, warn};
+use tracing::{info, warn};
 
 use crate::node::BrokerHandles;
 use crate::node::cluster::auto_create;
 use crate::node::cluster::peers::BrokerPeers;
+use klamm_base::clock::Backoff;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::Offset;
 use klamm_client::partition::{produce_request, produced};
@@ -111,7 +111,7 @@ impl DeadLetterTopics {
         batch: &DeadLetterBatch<'_>,
     ) -> Result<(), ApiError> {
         let metrics = broker.shares.group_metrics(group_id);
-        let mut backoff_ms = BACKOFF_MS;
+        let mut backoff = Backoff::from_ms(BACKOFF_MS, i64::MAX);
         let mut attempt = 1;
 
         loop {
@@ -119,8 +119,7 @@ impl DeadLetterTopics {
             metrics.dead_letters(written.is_ok().then_some(batch.records));
             match written {
                 Err(error) if attempt < ATTEMPTS_MAX && error.code.is_retriable() => {
-                    broker.clock.sleep_for(backoff_ms).await;
-                    backoff_ms *= 2;
+                    broker.clock.sleep_for(backoff.next_pause_ms()).await;
                     attempt += 1;
                 }
                 done => return done,
