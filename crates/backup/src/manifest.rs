@@ -126,7 +126,7 @@ impl Checksum {
     }
 
     pub fn text(self) -> String {
-        self.0.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
+        hex::encode(self.0.finish())
     }
 }
 

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::error::Error;
-use crate::table::hex;
 use klamm_protocol::batch::RecordView;
 use klamm_registry_client::as_text;
 use klamm_schema::value::connect::Envelope;
@@ -131,8 +130,8 @@ pub(crate) fn headers(record: &RecordView, bytes_max: usize) -> Result<String, E
     }
     let mut headers: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     for (name, value) in record.headers() {
-        let value =
-            value.map(|bytes| as_text(&bytes).map_or_else(|| json!({"hex": hex(&bytes)}), Value::from));
+        let value = value
+            .map(|bytes| as_text(&bytes).map_or_else(|| json!({"hex": hex::encode(&bytes)}), Value::from));
         headers.entry(String::from_utf8_lossy(&name).into_owned()).or_default().push(value.into());
     }
     let entry = |(name, values): (String, Vec<Value>)| {

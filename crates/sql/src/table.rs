@@ -80,11 +80,6 @@ pub struct Cut {
     pub offset: Offset,
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
-}
-
 impl Cell {
     pub fn is_number(&self) -> bool {
         matches!(self, Self::Integer(_) | Self::Real(_) | Self::Decimal(_))
@@ -109,7 +104,7 @@ impl fmt::Display for Cell {
             Self::Integer(number) => write!(f, "{number}"),
             Self::Real(number) => write!(f, "{number:?}"),
             Self::Text(text) | Self::Json(text) | Self::Decimal(text) => f.write_str(text),
-            Self::Blob(bytes) => write!(f, "x'{}'", hex(bytes)),
+            Self::Blob(bytes) => write!(f, "x'{}'", hex::encode(bytes)),
         }
     }
 }
@@ -128,7 +123,7 @@ impl Serialize for Cell {
             Self::Json(json) | Self::Decimal(json) => RawValue::from_string(json.replace(['\n', '\r'], " "))
                 .map_err(S::Error::custom)?
                 .serialize(serializer),
-            Self::Blob(bytes) => serializer.collect_map([("hex", hex(bytes))]),
+            Self::Blob(bytes) => serializer.collect_map([("hex", hex::encode(bytes))]),
         }
     }
 }

@@ -4,8 +4,6 @@
 //! - Only nine types have words. Others are numbers, with the value in hexadecimal DER:
 //!   `1.2.840.113549.1.9.1=#16057840792e7a`.
 
-use std::fmt::Write as _;
-
 use x509_parser::asn1_rs::{Tag, ToDer as _};
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
@@ -41,11 +39,8 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
     if let (Some((_, word)), Some(value)) = (word, string(attribute)) {
         return format!("{word}={}", escaped(&value));
     }
-    let mut text = format!("{}=#", word.map_or(&*number, |(_, word)| word));
-    for byte in attribute.attr_value().to_der_vec().unwrap_or_default() {
-        let _ = write!(text, "{byte:02x}");
-    }
-    text
+    let der = attribute.attr_value().to_der_vec().unwrap_or_default();
+    format!("{}=#{}", word.map_or(&*number, |(_, word)| word), hex::encode(der))
 }
 
 /// Value of an attribute, if it has one of the types that Java takes for text.

@@ -1,10 +1,10 @@
 //! Quotas of users and client ids, and their usage.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use parking_lot::{Mutex, RwLock};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::bucket::TokenBucket;
 use super::limits::{QuotaClient, QuotaGroup, QuotaKind, QuotaLimits};
@@ -330,15 +330,8 @@ impl ClientQuotas {
 
 /// URL-encodes all characters of a user that have a meaning in JMX names (`Sanitizer.sanitize`).
 fn sanitized(user: &str) -> String {
-    let mut text = String::with_capacity(user.len());
-    for byte in user.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'_' => text.push(char::from(byte)),
-            // Writing to a string does not fail.
-            other => drop(write!(text, "%{other:02X}")),
-        }
-    }
-    text
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+    utf8_percent_encode(user, ESCAPED).to_string()
 }
 
 /// Quota for the metadata changes of one request (`ControllerMutationQuota`).

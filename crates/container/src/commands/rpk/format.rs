@@ -154,7 +154,7 @@ fn write(
             ('i', _) => write!(output, "{count}"),
             ('d', Some(pattern)) => write!(output, "{}", datetime::format(record.timestamp, pattern)),
             ('d', None) => write!(output, "{}", record.timestamp),
-            _ if modifier == "hex" => bytes.iter().try_for_each(|byte| write!(output, "{byte:02x}")),
+            _ if modifier == "hex" => output.write_all(hex::encode(bytes).as_bytes()),
             _ => output.write_all(bytes),
         }?;
     }

@@ -1,6 +1,6 @@
 //! A part of an expression with its declared type, and its form for the rest of the rewrite.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 
 use rusqlite::types::Value;
 
@@ -146,13 +146,7 @@ impl TypeChecker<'_, '_> {
             Value::Integer(number) => format!("({number})"),
             Value::Real(number) => self.double_literal(*number)?,
             Value::Text(text) => string(text),
-            Value::Blob(bytes) => {
-                let mut literal = String::from("x'");
-                for byte in bytes {
-                    _ = write!(literal, "{byte:02x}");
-                }
-                literal + "'"
-            }
+            Value::Blob(bytes) => format!("x'{}'", hex::encode(bytes)),
         };
         Ok(Operand { constant: Some(value), ..Operand::of(sql, operand_type) })
     }
