@@ -192,7 +192,7 @@ pub(crate) fn of_broker(old: &BrokerConfig, new: &BrokerConfig) -> Vec<String> {
         ));
     }
 
-    if new.number(PRESERVE_MS) < old.number(PRESERVE_MS) {
+    if new.klamm_log_preserve_ms < old.klamm_log_preserve_ms {
         losses.push("Stray logs and copies of truncated records will be deleted sooner.".to_owned());
     }
     losses
@@ -233,7 +233,7 @@ mod tests {
             ("", "retention.ms=-1", ""),
             ("", "retention.ms=604800001", ""),
             (compacted, "retention.ms=1", ""),
-            ("", "retention.bytes=1000", "above 1 kB"),
+            ("", "retention.bytes=1024", "above 1.00 KiB"),
             ("retention.bytes=5", "retention.bytes=-7", ""),
             ("", "cleanup.policy=compact", "latest of each key"),
             (compacted, "cleanup.policy=compact,delete", "older than 7 days"),

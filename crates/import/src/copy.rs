@@ -15,16 +15,18 @@ use crate::segment::is_preallocated;
 use crate::source::{KafkaNode, metadata_end};
 use crate::target::{ImportOrigin, ImportTarget};
 use crate::warnings::Warnings;
-use crate::{Interrupt, first_start, megabytes};
+use crate::{Interrupt, first_start};
+use indicatif::HumanBytes;
 use klamm_base::clock::Clock;
 use klamm_base::error::StorageError;
+use klamm_base::platform;
 use klamm_base::types::Offset;
-use klamm_base::{info, platform};
 use klamm_config::TopicConfig;
 use klamm_log::{LogHistory, LogImport, LogManager, LogSettings};
 use klamm_metadata::imported;
 use klamm_quorum::SnapshotFiles;
 use klamm_storage::{Durability, Store, StoreKey, WriteBatch, WritePurpose};
+use tracing::info;
 
 /// Size of a write, which bounds the memory. Tests use every batch boundary as a kill point.
 const WRITE_BYTES: usize = if cfg!(test) { 1 } else { 2 << 20 };
@@ -124,7 +126,7 @@ impl Copier<'_> {
         }
 
         let partitions = plan.partitions.len();
-        let size = megabytes(self.total_bytes);
+        let size = HumanBytes(self.total_bytes);
         let verb = if existing.is_empty() { "importing" } else { "continuing the import of" };
         info!("{verb} {partitions} partition(s) of Apache Kafka, {size}");
 
@@ -217,7 +219,12 @@ impl Copier<'_> {
             self.reported = Instant::now();
             let done = (self.done_bytes + log_bytes).min(self.total_bytes);
             let percent = done * 100 / self.total_bytes.max(1);
-            info!(partition, "imported {percent} %: {} of {}", megabytes(done), megabytes(self.total_bytes));
+            info!(
+                partition,
+                "imported {percent} %: {} of {}",
+                HumanBytes(done),
+                HumanBytes(self.total_bytes)
+            );
         }
         Ok(())
     }

@@ -4,7 +4,9 @@ use std::fmt::Display;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::{Interrupt, megabytes};
+use indicatif::HumanBytes;
+
+use crate::Interrupt;
 use klamm_base::error::StorageError;
 use klamm_base::error::explain::unusable;
 
@@ -21,7 +23,7 @@ pub enum ImportError {
     #[error(
         "{directory} has too little space: {} are free for the {} left to import and a reserve of up to 400 MB: free \
          some space and import again, or choose another data directory",
-        megabytes(*.free), megabytes(*.needed)
+        HumanBytes(*.free), HumanBytes(*.needed)
     )]
     NoSpace { directory: PathBuf, needed: u64, free: u64 },
     /// A stop was requested.

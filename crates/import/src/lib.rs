@@ -37,6 +37,7 @@ use std::path::{Path, PathBuf};
 
 pub use error::ImportError;
 use error::refused;
+use indicatif::HumanBytes;
 use klamm_base::types::NodeId;
 use plan::ImportPlan;
 use source::KafkaNode;
@@ -67,16 +68,12 @@ impl fmt::Display for Imported {
         let Some((partitions, bytes)) = copied else {
             return write!(f, "{node} is already imported into {directory}");
         };
-        write!(f, "imported {node} into {directory}: {partitions} partition(s), {}", megabytes(*bytes))?;
+        write!(f, "imported {node} into {directory}: {partitions} partition(s), {}", HumanBytes(*bytes))?;
         if warnings.is_empty() {
             return Ok(());
         }
         write!(f, ", {} warning(s) in its file {}", warnings.len(), warnings::FILE)
     }
-}
-
-fn megabytes(bytes: u64) -> String {
-    format!("{} MB", bytes.div_ceil(1_000_000))
 }
 
 /// Imports the node with these directories. If one of them is `data` or lies in it, klamm's files go into a

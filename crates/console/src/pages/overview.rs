@@ -14,8 +14,8 @@ use super::connect::{self, ClientEndpoint};
 use crate::error::Result;
 use crate::query::groups;
 use crate::query::nodes::{self, BrokerRow, Refused};
-use crate::ui::chart::chart;
-use crate::ui::format::{ago, byte_rate, clipped, compact, duration, number};
+use crate::ui::chart::{byte_rate_chart, chart};
+use crate::ui::format::{ago, clipped, compact, duration, number};
 use crate::ui::layout::NavSection;
 use crate::ui::{self, Tone};
 use crate::visit::Visit;
@@ -216,7 +216,7 @@ fn charts(history: &[SampleSum]) -> Html {
 
     html! {
         div.columns {
-            (chart("Throughput", &[("Produced", &bytes_in), ("Consumed", &bytes_out)], byte_rate))
+            (byte_rate_chart("Throughput", &[("Produced", &bytes_in), ("Consumed", &bytes_out)]))
             (chart("Records per second", &[("Produced", &series(|sample| Some(sample.records_in_per_second)))], compact))
             (chart("Consumer lag", &[("All groups", &series(|sample| sample.lag.map(|lag| lag as f64)))], compact))
         }

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use maud::{Html, html};
 
-use super::format::{UNKNOWN, duration};
+use super::format::{UNKNOWN, byte_rate, duration};
 use klamm_base::types::TimestampMs;
 
 /// Size of the coordinate system. The style sheet stretches it.
@@ -22,6 +22,11 @@ pub(crate) type Points = [(TimestampMs, Option<f64>)];
 fn axis_end(value: f64) -> f64 {
     let power = 10_f64.powf(value.max(1.0).log10().floor());
     [1.0, 2.0, 5.0].into_iter().map(|factor| factor * power).find(|end| *end >= value).unwrap_or(10.0 * power)
+}
+
+/// The lowest power of two that is at least the value, as sizes have binary units.
+fn byte_axis_end(value: f64) -> f64 {
+    value.max(1.0).log2().ceil().exp2()
 }
 
 /// Draws the points that lie within `span_ms` before `end_ms`.
@@ -45,7 +50,7 @@ fn line(points: &Points, end_ms: TimestampMs, span_ms: i64, top: f64) -> Html {
     }
 }
 
-/// End and length of the time axis, and the end of the value axis.
+/// End and length of the time axis, and the highest value.
 fn axes<'a>(points: impl Iterator<Item = &'a (TimestampMs, Option<f64>)> + Clone) -> (TimestampMs, i64, f64) {
     let times = points.clone().map(|(at_ms, _)| *at_ms);
     let start_ms = times.clone().min().unwrap_or(0);
@@ -53,12 +58,27 @@ fn axes<'a>(points: impl Iterator<Item = &'a (TimestampMs, Option<f64>)> + Clone
     let span_ms = end_ms.saturating_sub(start_ms).max(SPAN_MS_MIN);
 
     let highest = points.filter_map(|(_, value)| *value).fold(0.0, f64::max);
-    (end_ms, span_ms, axis_end(highest))
+    (end_ms, span_ms, highest)
 }
 
 /// Chart of one or two named series, with their latest values.
 pub(crate) fn chart(title: &str, series: &[(&str, &Points)], show: fn(f64) -> String) -> Html {
-    let (end_ms, span_ms, top) = axes(series.iter().flat_map(|(_, points)| points.iter()));
+    draw_chart(title, series, show, axis_end)
+}
+
+/// A [`chart`] of bytes per second.
+pub(crate) fn byte_rate_chart(title: &str, series: &[(&str, &Points)]) -> Html {
+    draw_chart(title, series, byte_rate, byte_axis_end)
+}
+
+fn draw_chart(
+    title: &str,
+    series: &[(&str, &Points)],
+    show: fn(f64) -> String,
+    round_up: fn(f64) -> f64,
+) -> Html {
+    let (end_ms, span_ms, highest) = axes(series.iter().flat_map(|(_, points)| points.iter()));
+    let top = round_up(highest);
     let has_lines = series.iter().any(|(_, points)| points.len() > 1);
 
     html! {
@@ -94,7 +114,8 @@ pub(crate) fn chart(title: &str, series: &[(&str, &Points)], show: fn(f64) -> St
 /// Small chart without axes, for a row of a table.
 pub(crate) fn sparkline(points: &Points) -> Html {
     let points = &points[points.len().saturating_sub(SPARKLINE_POINTS)..];
-    let (end_ms, span_ms, top) = axes(points.iter());
+    let (end_ms, span_ms, highest) = axes(points.iter());
+    let top = axis_end(highest);
     html! {
         @if points.len() > 1 {
             svg.sparkline.series-0 viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } preserveAspectRatio="none" aria-hidden="true" {
@@ -111,6 +132,10 @@ mod tests {
     #[test]
     fn the_axis_ends_at_a_round_value_above_all_points() {
         assert_eq!([0.0, 1.0, 1.1, 42.0, 5_001.0].map(axis_end), [1.0, 1.0, 2.0, 50.0, 10_000.0]);
+        assert_eq!(
+            [0.0, 1_000.0, 1_025.0].map(|value| byte_rate(byte_axis_end(value))),
+            ["1 B/s", "1.00 KiB/s", "2.00 KiB/s"]
+        );
         let drawn = sparkline(&[(0, Some(0.0)), (30_000, Some(5.0)), (60_000, Some(10.0))]).into_string();
         assert!(drawn.contains("points=\"0,100 300,50 600,0 \""), "{drawn}");
     }

@@ -310,6 +310,9 @@ fn a_snapshot_of_another_user_is_explained() {
 
 #[test]
 fn a_lack_of_space_names_the_reserve_that_explains_it() {
-    let error = ImportError::NoSpace { directory: "data".into(), needed: 1_000_000, free: 3_000_000 };
-    assert!(error.to_string().contains("3 MB are free for the 1 MB left to import and a reserve"), "{error}");
+    let error = ImportError::NoSpace { directory: "data".into(), needed: 1 << 20, free: 3 << 20 };
+    assert!(
+        error.to_string().contains("3.00 MiB are free for the 1.00 MiB left to import and a reserve"),
+        "{error}"
+    );
 }

@@ -7,6 +7,8 @@ use std::mem::take;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use indicatif::HumanBytes;
+
 use super::log_changed;
 use super::survey::DamageScan;
 use crate::damage::{LogDamage, ReplacedLog};
@@ -53,8 +55,8 @@ fn check_free_space(log: &Partition, bytes: u64) -> Result<(), StorageError> {
 
     check_space(store.directory(), bytes).map_err(|error| {
         StorageError::Write(format!(
-            "a second copy of the log needs {} MiB beside a reserve of up to 256 MiB: {error}",
-            bytes.div_ceil(1 << 20)
+            "a second copy of the log needs {} beside a reserve of up to 256 MiB: {error}",
+            HumanBytes(bytes)
         ))
     })
 }

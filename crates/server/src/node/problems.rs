@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Weak};
 
+use indicatif::HumanBytes;
+
 use super::cluster::{listener_names, vote};
 use super::{BrokerHandles, lag};
 use klamm_activity::Problem;
@@ -321,9 +323,9 @@ fn low_disk_space(directory: &Path) -> Option<ClassifiedProblem> {
         return None;
     }
 
-    let free = volume.free_bytes >> 20;
-    let total = volume.total_bytes >> 20;
-    let cause = format!("The disk is nearly full: {free} of {total} MiB are free.");
+    let free = HumanBytes(volume.free_bytes);
+    let total = HumanBytes(volume.total_bytes);
+    let cause = format!("The disk is nearly full: {free} of {total} are free.");
     Some(ProblemKind::LowDiskSpace.found(cause, FULL_DISK_FIX))
 }
 

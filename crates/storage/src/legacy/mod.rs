@@ -21,6 +21,7 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use indicatif::HumanBytes;
 use rocksdb::{DB, Direction, IteratorMode};
 
 use super::batch::RocksBatch;
@@ -83,7 +84,7 @@ pub fn recover(directory: &Path, properties: &MetaProperties) -> Result<(), Stor
         check_space(directory, bytes + bytes.min(options::WAL_BYTES))?;
     }
 
-    klamm_base::info!("upgrading a data directory of an earlier format that was not shut down gracefully");
+    tracing::info!("upgrading a data directory of an earlier format that was not shut down gracefully");
     let folder = quarantine::create(directory, PENDING).map_err(failed)?;
     // An earlier klamm would mistake the half-moved store for a complete one.
     directory::upgrade(directory, properties).map_err(failed)?;
@@ -108,7 +109,7 @@ pub fn recover(directory: &Path, properties: &MetaProperties) -> Result<(), Stor
     batch.delete(internal_key::UPGRADE_COPIED);
     batch.delete(internal_key::UPGRADE_REPLAYED);
     rocks.write(batch, Durability::Process)?;
-    klamm_base::info!(folder = %done.display(), "recovered; the old files in this directory are no longer used");
+    tracing::info!(folder = %done.display(), "recovered; the old files in this directory are no longer used");
     Ok(())
 }
 
@@ -147,9 +148,9 @@ fn check_space(directory: &Path, needed: u64) -> Result<(), StorageError> {
     Err(StorageError::Unusable {
         path: directory.to_owned(),
         error: format!(
-            "its upgrade after a crash needs {} MB, and {} MB are free",
-            needed.div_ceil(1 << 20),
-            free >> 20
+            "its upgrade after a crash needs {}, and {} are free",
+            HumanBytes(needed),
+            HumanBytes(free)
         ),
         cure: "free space on the disk; nothing was changed".to_owned(),
     })
@@ -270,7 +271,7 @@ fn replay(directory: &Path, folder: &Path, rocks: &RocksDatabase) -> Result<(), 
     let stored_boot_id = rocks.get(&StoreKey::BootId.encode())?;
     let is_same_boot = stored_boot_id.is_some_and(|stored| stored.starts_with(&boot_id()));
     if let ReplayEnd::Corrupt(cause) = &end {
-        klamm_base::error!(
+        tracing::error!(
             cause,
             quarantine = %quarantine::path(directory).display(),
             "acknowledged writes are missing because of corruption or a power loss: continuing from the last \
