@@ -9,7 +9,7 @@ use crate::survey::{self, DescribedCluster};
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
-use klamm_command::{join, print_padded};
+use klamm_command::{join, print_aligned};
 
 /// Keys for the replication factor of topics that are created later, each with its internal topic.
 const FACTORS: [(&str, Option<&str>); 4] = [
@@ -55,7 +55,7 @@ pub fn print_plan(snapshot: &BalanceSnapshot, plan: &BalancePlan, lists_moves: b
     }
     let columns = [("BROKER", 7), ("RACK", 5), ("STATE", 9), ("REPLICAS", 11), ("LEADERS", 11), ("BYTES", 0)];
     let mut table = Vec::new();
-    print_padded(&mut table, &columns, &rows)?;
+    print_aligned(&mut table, &columns, &rows)?;
     say(String::from_utf8_lossy(&table).trim_end());
 
     for (skip, partitions) in &plan.skipped {

@@ -13,7 +13,7 @@ pub use cluster::{Connect, connect, parse_with_default_cluster, with_default_clu
 use klamm_base::process::streams;
 use klamm_client::failure::Failure;
 pub use signals::exit_by;
-pub use table::print_padded;
+pub use table::{print_aligned, print_padded};
 
 /// A command of klamm. The type has its options.
 pub trait RunCommand: clap::Parser {

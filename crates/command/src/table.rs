@@ -1,6 +1,8 @@
-//! Tables as the tools of Kafka print them.
+//! Tables as the tools of Kafka print them, and for klamm's own commands.
 
 use std::io;
+
+use unicode_width::UnicodeWidthStr;
 
 use super::Output;
 
@@ -31,13 +33,29 @@ pub fn print_padded<'a>(
     columns: &[Column],
     rows: impl IntoIterator<Item = &'a Vec<String>> + Clone,
 ) -> io::Result<()> {
+    print_columns(output, columns, rows, |cell| cell.chars().count())
+}
+
+/// Like [`print_padded`], but with the widths that cells have on a terminal. Kafka's tools count characters instead.
+pub fn print_aligned(output: Output<'_>, columns: &[Column], rows: &[Vec<String>]) -> io::Result<()> {
+    print_columns(output, columns, rows, UnicodeWidthStr::width)
+}
+
+fn print_columns<'a>(
+    output: Output<'_>,
+    columns: &[Column],
+    rows: impl IntoIterator<Item = &'a Vec<String>> + Clone,
+    measure: fn(&str) -> usize,
+) -> io::Result<()> {
     let width = |index: usize, least: usize| {
-        let cells = rows.clone().into_iter().map(|row| row[index].chars().count());
+        let cells = rows.clone().into_iter().map(|row| measure(&row[index]));
         if least == 0 { 0 } else { cells.chain([least]).max().unwrap_or(least) }
     };
     let widths: Vec<_> = columns.iter().enumerate().map(|(i, (_, least))| width(i, *least)).collect();
     let line = |cells: &mut dyn Iterator<Item = &str>| {
-        let padded = cells.zip(&widths).map(|(cell, width)| format!("{cell:<width$}"));
+        let padded = cells
+            .zip(&widths)
+            .map(|(cell, width)| cell.to_owned() + &" ".repeat(width.saturating_sub(measure(cell))));
         padded.collect::<Vec<_>>().join(" ")
     };
     writeln!(output, "{}", line(&mut columns.iter().map(|(header, _)| *header)))?;
@@ -45,4 +63,24 @@ pub fn print_padded<'a>(
         writeln!(output, "{}", line(&mut row.iter().map(String::as_str)))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_klamms_own_tables_allow_for_wide_characters() -> io::Result<()> {
+        let columns = [("RACK", 4), ("ID", 0)];
+        let rows = [vec!["東京都".to_owned(), "1".to_owned()]];
+
+        let mut own = Vec::new();
+        print_aligned(&mut own, &columns, &rows)?;
+        assert_eq!(String::from_utf8_lossy(&own), "RACK   ID\n東京都 1\n");
+
+        let mut kafkas = Vec::new();
+        print_padded(&mut kafkas, &columns, &rows)?;
+        assert_eq!(String::from_utf8_lossy(&kafkas), "RACK ID\n東京都  1\n");
+        Ok(())
+    }
 }

@@ -4,6 +4,7 @@ use std::io::{self, Write};
 use std::mem;
 
 use serde::Serializer as _;
+use unicode_width::UnicodeWidthStr as _;
 
 use crate::table::{Cell, ResultTable};
 
@@ -155,7 +156,7 @@ impl<W: Write> Aligned<W> {
         let Some((header, rows)) = sample.split_first() else { return Ok(()) };
         let column = |index: usize| {
             let cells = || sample.iter().filter_map(|row| row.get(index));
-            let width = cells().map(|cell| printable(&cell.to_string()).chars().count()).max().unwrap_or(0);
+            let width = cells().map(|cell| printable(&cell.to_string()).width()).max().unwrap_or(0);
             let is_numeric = cells().any(|cell| cell.is_number());
             ColumnLayout { width: width.min(WIDTH_MAX), is_numeric }
         };
@@ -169,13 +170,32 @@ fn line(output: &mut impl Write, layout: &[ColumnLayout], row: &[Cell]) -> io::R
     for (index, (cell, ColumnLayout { width, is_numeric })) in row.iter().zip(layout).enumerate() {
         let text = printable(&cell.to_string());
         let gap = if index == 0 { "" } else { "  " };
+        // `format!` pads by characters, but a terminal gives some of them two columns, or none.
+        let padding = width.saturating_sub(text.width());
         if *is_numeric {
-            write!(output, "{gap}{text:>width$}")?;
+            write!(output, "{gap}{:padding$}{text}", "")?;
         } else if index + 1 < row.len() {
-            write!(output, "{gap}{text:<width$}")?;
+            write!(output, "{gap}{text}{:padding$}", "")?;
         } else {
             write!(output, "{gap}{text}")?;
         }
     }
     writeln!(output)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wide_and_combining_characters_do_not_shift_a_row() {
+        let mut table = Aligned { output: Vec::new(), sample: Vec::new(), bytes: 0, layout: None };
+        for row in [["city", "country"], ["東京都", "JP"], ["Zu\u{308}rich", "CH"], ["Rome", "IT"]] {
+            table.row(&row.map(|text| Cell::Text(text.to_owned()))).expect("a write to memory");
+        }
+        table.release().expect("a write to memory");
+
+        let expected = "city    country\n------  -------\n東京都  JP\nZu\u{308}rich  CH\nRome    IT\n";
+        assert_eq!(String::from_utf8_lossy(&table.output), expected);
+    }
 }
