@@ -2,7 +2,7 @@
 //!
 //! The console is a Kafka client. A node authenticates the HTTP request and passes a [`ConsoleSession`], whose client
 //! acts as that user, so the brokers authorize everything that a page shows or does. `query` and `records` ask the
-//! cluster, `pages` turn the results into HTML with the parts of `ui`, and `routes` maps requests to pages. Changes
+//! cluster, `pages` turn the results into HTML with the parts of `ui`, and `router` maps requests to pages. Changes
 //! pass through `confirmation`.
 
 mod assets;
@@ -16,6 +16,7 @@ mod pages;
 mod query;
 mod records;
 mod root;
+mod router;
 mod routes;
 mod session;
 mod ui;
@@ -35,7 +36,8 @@ pub use klamm_activity::problems::ClassifiedProblem;
 pub use lockout::Authorization;
 pub use query::topics::TopicOverview;
 pub use root::Root;
-pub use routes::{asset, has_path, landing, refusal, wants_json};
+pub use router::has_path;
+pub use routes::{asset, landing, refusal, wants_json};
 pub use session::{ClientListenerInfo, ConsoleSession, LabApi, NodeInfo, OffsetsTopic, TopicListDetail};
 
 /// Searches, downloads and SQL queries that run at once. Each has a thread.

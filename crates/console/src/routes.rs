@@ -1,4 +1,4 @@
-//! Maps requests to pages and actions.
+//! Checks a request and reads its form before the [`router`] gets it, and renders errors.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -8,19 +8,14 @@ use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{Html, IntoResponse, Response};
-use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
 use serde_json::json;
 
 use crate::error::{Error, Result};
 use crate::form::{FormData, STRING_BYTES_MAX, name_in};
-use crate::pages::{
-    clients, cluster, group, groups, lab, overview, requests, schemas, search, sql, topic, topics,
-};
 use crate::session::ConsoleSession;
 use crate::ui::layout::{self, DoneNotice, NavSection, PageFrame};
 use crate::visit::{Visit, json_response};
-use crate::{Console, Root, assets, browser};
+use crate::{Console, Root, assets, browser, router};
 use klamm_activity::CONSOLE_CLIENT_ID;
 use klamm_client::client_config::{ClientConfig, Properties};
 
@@ -47,22 +42,6 @@ pub fn asset(parts: &Parts) -> Option<Response> {
         .strip_prefix("/assets/")
         .filter(|_| [Method::GET, Method::HEAD].contains(&parts.method))?;
     assets::get(name).map(browser::protect)
-}
-
-/// True if the path is that of a page or an action.
-pub fn has_path(path: &str) -> bool {
-    let first = path.split('/').nth(1).unwrap_or_default();
-    matches!(
-        path,
-        "/" | "/lab"
-            | "/new-topic"
-            | "/new-schema"
-            | "/clients"
-            | "/requests"
-            | "/refused"
-            | "/search"
-            | "/sql"
-    ) || matches!(first, "topics" | "groups" | "schemas" | "cluster")
 }
 
 fn accepts_json(headers: &HeaderMap) -> bool {
@@ -114,7 +93,7 @@ pub fn landing(parts: &Parts, hint: Option<std::result::Result<&str, &str>>) -> 
 }
 
 impl Console {
-    /// Serves a request for one of [its paths](has_path). The node has admitted it, and checked its origin.
+    /// Serves a request for one of [its paths](router::has_path). The node has admitted it, and checked its origin.
     pub async fn respond(
         self: &Arc<Self>,
         parts: &Parts,
@@ -165,9 +144,10 @@ impl Console {
         }
 
         let path = parts.uri.path();
-        let names = path.split('/').skip(1).map(name_in).collect::<Result<Vec<_>>>()?;
-        if names.iter().any(|name| name.len() > STRING_BYTES_MAX) {
-            return Err(Error::invalid("A name in the address is too long."));
+        for segment in path.split('/') {
+            if name_in(segment)?.len() > STRING_BYTES_MAX {
+                return Err(Error::invalid("A name in the address is too long."));
+            }
         }
 
         let mut form = FormData::parse(parts.uri.query().unwrap_or_default().as_bytes())?;
@@ -203,9 +183,7 @@ impl Console {
             warnings: Mutex::default(),
         });
 
-        let names: Vec<&str> = names.iter().map(|name| &**name).collect();
-        let handler = if is_action { action(&visit, &names) } else { page(&visit, &names) };
-        handler.ok_or_else(|| Error::not_found("There is no such page."))?.await
+        router::dispatch(&parts.uri, is_action, visit).await
     }
 }
 
@@ -218,87 +196,4 @@ async fn receive(headers: &HeaderMap, body: Body) -> Result<FormData> {
         Error::new(StatusCode::PAYLOAD_TOO_LARGE, message)
     })?;
     if browser::has_json_body(headers) { FormData::from_json(&body) } else { FormData::from_body(&body) }
-}
-
-type Pending<'a> = Option<BoxFuture<'a, Result<Response>>>;
-
-fn page<'a>(visit: &'a Arc<Visit>, names: &'a [&'a str]) -> Pending<'a> {
-    Some(match *names {
-        [""] => overview::page(visit).boxed(),
-        ["search"] => search::page(visit).boxed(),
-
-        ["topics"] => topics::list(visit).boxed(),
-        ["new-topic"] => topics::form(visit).boxed(),
-        ["topics", name] => topic::records::page(visit, name).boxed(),
-        ["topics", name, "search"] => topic::records::search_events(visit, name).boxed(),
-        ["topics", name, "tail"] => topic::records::tail_events(visit, name).boxed(),
-        ["topics", name, "download"] => topic::download::records(visit, name).boxed(),
-        ["topics", name, "partitions"] => topic::partitions(visit, name).boxed(),
-        ["topics", name, "groups"] => topic::groups(visit, name).boxed(),
-        ["topics", name, "settings"] => topic::settings::page(visit, name).boxed(),
-        ["topics", name, "produce"] => topic::produce::form(visit, name).boxed(),
-        ["topics", name, partition, offset] => topic::record::page(visit, [name, partition, offset]).boxed(),
-        ["topics", name, partition, offset, part @ ("key" | "value")] => {
-            topic::download::part(visit, [name, partition, offset], part).boxed()
-        }
-        ["topics", name, partition, offset, "copy"] => {
-            topic::produce::copy_form(visit, [name, partition, offset]).boxed()
-        }
-
-        ["groups"] => groups::list(visit).boxed(),
-        ["groups", id] => group::page(visit, id).boxed(),
-        ["groups", id, "reset"] => group::reset::preview(visit, id).boxed(),
-
-        ["clients"] => clients::connected(visit).boxed(),
-        ["requests"] => requests::page(visit).boxed(),
-        ["refused"] => clients::refused(visit).boxed(),
-
-        ["schemas"] => schemas::list(visit).boxed(),
-        ["new-schema"] => schemas::change::form(visit).boxed(),
-        ["schemas", subject] => schemas::subject(visit, subject).boxed(),
-
-        ["cluster"] => cluster::nodes::page(visit).boxed(),
-        ["cluster", "transactions"] => cluster::transactions(visit).boxed(),
-        ["cluster", "acls"] => cluster::acls::page(visit).boxed(),
-        ["cluster", "acls", "new"] => cluster::acls::form(visit).boxed(),
-        ["cluster", "quotas"] => cluster::quotas(visit).boxed(),
-        ["cluster", "nodes", id] => cluster::settings::page(visit, id).boxed(),
-
-        ["sql"] => sql::page(visit).boxed(),
-        ["lab"] => lab::page(visit).boxed(),
-        _ => return None,
-    })
-}
-
-fn action<'a>(visit: &'a Arc<Visit>, names: &'a [&'a str]) -> Pending<'a> {
-    Some(match *names {
-        ["topics"] => topics::create(visit).boxed(),
-        ["topics", name, "produce"] => topic::produce::send(visit, name).boxed(),
-        ["topics", name, "settings"] => topic::settings::alter(visit, name).boxed(),
-        ["topics", name, "partitions"] => topic::settings::add_partitions(visit, name).boxed(),
-        ["topics", name, "empty"] => topic::delete::all_records(visit, name).boxed(),
-        ["topics", name, "delete"] => topic::delete::whole_topic(visit, name).boxed(),
-        ["topics", name, "delete-records"] => topic::delete::records_of_partition(visit, name).boxed(),
-        ["topics", name, partition, offset, "resend"] => {
-            topic::produce::resend(visit, [name, partition, offset]).boxed()
-        }
-        ["topics", name, partition, offset, "copy"] => {
-            topic::produce::send_copy(visit, [name, partition, offset]).boxed()
-        }
-
-        ["sql"] => sql::page(visit).boxed(),
-        ["groups", id, "reset"] => group::reset::apply(visit, id).boxed(),
-        ["groups", id, "delete"] => group::delete::whole_group(visit, id).boxed(),
-        ["groups", id, "delete-offsets"] => group::delete::offsets(visit, id).boxed(),
-
-        ["schemas"] => schemas::change::register(visit).boxed(),
-        ["schemas", subject, "delete"] => schemas::change::delete(visit, subject).boxed(),
-        ["schemas", subject, "compatibility"] => schemas::change::set_compatibility(visit, subject).boxed(),
-
-        ["cluster", "nodes", id] => cluster::settings::alter(visit, id).boxed(),
-        ["cluster", "acls"] => cluster::acls::create(visit).boxed(),
-        ["cluster", "acls", "delete"] => cluster::acls::delete(visit).boxed(),
-        ["lab"] => lab::change(visit).boxed(),
-        _ => return None,
-    })
 }
