@@ -1,4 +1,4 @@
-# `make` without a target lists all targets.
+# `make` lists the everyday targets, and `make help-all` lists all.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
@@ -21,28 +21,11 @@ ARGS ?=
 KILLS ?= 2000
 # Duration of torture, lifetime and differential.
 MINUTES ?= 10
-# Scope of `make bench`: QUICK=1, FULL=1, ONLY=names or prefixes of workloads, ROUNDS=3, REPEATS=4, RESUME=1, NO_PEERS=1.
-# BASELINE=FILE compares with that binary of klamm instead of Apache Kafka. DYNAMIC_BIN=FILE is the binary for slow-disk.
-QUICK ?=
-FULL ?=
-ONLY ?=
-ROUNDS ?=
-REPEATS ?=
-RESUME ?=
-NO_PEERS ?=
-BASELINE ?=
-DYNAMIC_BIN ?=
 # Target and arguments of libFuzzer: make fuzz FUZZ=security FUZZ_ARGS="-max_total_time=600"
 FUZZ ?= requests
 FUZZ_ARGS ?=
 # Arguments of cargo-fuzz: FUZZ_FLAGS="--sanitizer none" compiles and runs faster.
 FUZZ_FLAGS ?=
-# Load and duration of `make flame`. BENCH_ARGS="--connections 1" adds arguments for the load.
-WORKLOAD ?= produce
-SECONDS_OF_LOAD ?= 10
-export BENCH_ARGS ?=
-# Part of the names of the micro-benchmarks to run.
-FILTER ?=
 
 # Patterns of `make test-only`, and the slots that running tests share: see .ci/tests.txt.
 TESTS ?=
@@ -61,10 +44,13 @@ LONG_RUNNER := $(RUNNER) --live --slots $(or $(SLOTS),1)
 restore_dependencies = scripts/dependencies.sh restore $(TARGET_DIR) $(1) || echo "Cannot copy the compiled dependencies, see above. They are compiled instead." >&2
 save_dependencies = scripts/dependencies.sh save $(TARGET_DIR) $(1) || echo "Cannot save the compiled dependencies, see above. Other clones compile them again." >&2
 
+# Prints the group headings (##@) and the targets that have a description (##).
+list_targets = awk -F ': .*\#\# ' '/^\#\#@ / { printf "%s%s:\n", (groups++ ? "\n" : ""), substr($$0, 5) } \
+  /^[a-z0-9\/-]+:.* \#\# / { printf "  make %-19s %s\n", $$1, $$2 }'
+
 .PHONY: help
 help:
-	@awk -F ': .*## ' '/^##@ / { printf "%s%s:\n", (groups++ ? "\n" : ""), substr($$0, 5) } \
-	  /^[a-z0-9\/-]+:.* ## / { printf "  make %-19s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
+	@$(list_targets) $(firstword $(MAKEFILE_LIST)) | sed '/^$$/,$$d'
 
 ##@ Everyday
 
@@ -110,6 +96,10 @@ lint: setup-tools ## Check formatting, style, clippy, documentation and links; w
 .PHONY: fmt
 fmt: ## Format the code
 	cargo fmt --all
+
+.PHONY: help-all
+help-all: ## List all targets: more tests, checks, benchmarks and packages
+	@$(list_targets) $(MAKEFILE_LIST)
 
 ##@ More tests
 
@@ -160,12 +150,12 @@ setup-test: setup-system setup-core ## Install all clients and tools of `make te
 ##@ Long tests
 
 .PHONY: test-long
-test-long: setup-test test-build ## Long variants: all frameworks, 200 cluster restarts, the upgrade from the last release and its tests, the static packages, Kubernetes
+test-long: setup-test test-build ## Long variants: all frameworks, 200 cluster restarts, the upgrade from the previous main and its tests, the static packages, Kubernetes
 	scripts/released-binary.sh
 	KLAMM_FRAMEWORKS=long KLAMM_RESTARTS=200 $(LONG_RUNNER) long 'it::frameworks_*' 'it::cluster_restarts::*'
 
 .PHONY: test-released
-test-released: setup-test $(if $(KLAMM_BIN),,test-build) ## The manual, the package tests and the uses of the Rust API of the latest release, with this code. ARGS="manual lab" selects parts
+test-released: setup-test $(if $(KLAMM_BIN),,test-build) ## The previous main's manual and package tests, with this code. ARGS="manual lab" selects parts
 	KLAMM_BIN=$(DEBUG_BIN) scripts/test-released.sh $(ARGS)
 
 .PHONY: test-ksqldb
@@ -267,10 +257,6 @@ lint-fuzz: setup-tools ## Type-check and lint the fuzz targets, with stable Rust
 	clippy-driver --edition 2024 --emit metadata --out-dir $(TARGET_DIR) -D warnings protocol-tests/fuzz/seeds.rs
 	rustfmt --edition 2024 --check protocol-tests/fuzz/seeds.rs protocol-tests/fuzz/fuzz_targets/*.rs
 
-.PHONY: lint-packages
-lint-packages: ## Linters and type checkers of the packages' languages
-	$(call package,lint)
-
 .PHONY: licenses
 licenses: ## Check the licenses and sources of the Rust dependencies (cargo-deny)
 	@scripts/deny.sh licenses sources
@@ -280,7 +266,7 @@ advisories: ## Check the Rust dependencies against the RustSec advisories; needs
 	@scripts/deny.sh advisories
 
 .PHONY: docs
-docs: setup ## Update the generated tables of the manual, and add new interfaces to the list in checks/docs
+docs: setup ## Update the generated tables of the manual
 	KLAMM_UPDATE_DOCS=1 $(CARGO_TEST) --lib docs_
 
 .PHONY: site
@@ -295,157 +281,13 @@ console-screenshots: setup-console $(if $(KLAMM_BIN),,test-build) ## Every page 
 clean: ## Remove the build output of this clone; the cache is kept
 	cargo clean
 
-##@ Benchmarks
+include integration/bench/Makefile packages/Makefile
 
-# Partial runs, and those of another binary, replace neither the committed report nor the rounds of a full run.
-BENCH_PARTIAL := $(ONLY)$(QUICK)$(NO_PEERS)$(KLAMM_BIN)$(DYNAMIC_BIN)$(BASELINE)
-BENCH_DIR := $(ABSOLUTE_TARGET_DIR)/bench$(if $(BENCH_PARTIAL),/partial)
-# The workload slow-disk injects its limit with LD_PRELOAD, which the static binary ignores. make has to know whether it
-# is selected before the program runs, which refuses a --dynamic that it would not use.
-BENCH_BUILDS_DYNAMIC = $(if $(KLAMM_BIN)$(DYNAMIC_BIN),,$(if $(ONLY),$(filter $(addsuffix %,$(shell echo $(ONLY) | tr , " ")),slow-disk),$(if $(QUICK),,yes)))
-BENCH_DYNAMIC = $(if $(BENCH_BUILDS_DYNAMIC),$(ABSOLUTE_TARGET_DIR)/release/klamm,$(call escape,$(DYNAMIC_BIN)))
-.PHONY: bench
-bench: $(if $(KLAMM_BIN),,dist/klamm) $(if $(BENCH_BUILDS_DYNAMIC),build) $(if $(NO_PEERS),,setup-bench) ## Compare klamm with Apache Kafka; writes integration/bench/reports/benchmarks.md. QUICK=1, ONLY=produce-12,start, RESUME=1, BASELINE=FILE
-	ulimit -n "$$(ulimit -Hn)"; cargo run --profile dist --locked -p bench --example bench -- compare --klamm $(or $(GIVEN_BIN),dist/klamm) \
-	  --scratch $(BENCH_DIR) --report $(if $(BENCH_PARTIAL),$(BENCH_DIR),integration/bench/reports)/benchmarks.md $(if $(QUICK),--quick) $(if $(FULL),--full) \
-	  $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(REPEATS),--repeats $(REPEATS)) $(if $(RESUME),--resume) \
-	  $(if $(NO_PEERS),--klamm-only) $(if $(BASELINE),--baseline $(call escape,$(BASELINE))) $(if $(BENCH_DYNAMIC),--dynamic $(BENCH_DYNAMIC))
-
-.PHONY: bench-recovery
-bench-recovery: dist/klamm setup-bench ## Measure how long clusters of klamm and of Apache Kafka take to recover; writes integration/bench/reports/failover.md
-	KLAMM_BIN="$$PWD"/dist/klamm cargo run --profile dist --locked -p bench --example bench -- recovery --report integration/bench/reports/failover.md --rounds $(or $(ROUNDS),3)
-
-# Sizes of the store in megabytes. A run with other sizes does not replace the committed report.
-SIZES ?=
-.PHONY: bench-storage
-bench-storage: dist/klamm ## Measure write amplification and how disk space is reclaimed; writes integration/bench/reports/storage-benchmarks.md. SIZES=100,500 in MB
-	KLAMM_BIN="$$PWD"/dist/klamm cargo run --profile dist --locked -p bench --example bench -- storage --scratch $(ABSOLUTE_TARGET_DIR)/bench \
-	  $(if $(SIZES),--sizes $(SIZES) --report $(TARGET_DIR)/bench/storage-benchmarks.md,--report integration/bench/reports/storage-benchmarks.md)
-
-# A run with another size, or of another binary, does not replace the committed report.
-.PHONY: bench-large-store
-bench-large-store: $(if $(KLAMM_BIN),,dist/klamm) ## Measure how CPU, memory and start time grow with a store of 1 TB, on a tmpfs; writes integration/bench/reports/large-store.md. GB=100
-	ulimit -n "$$(ulimit -Hn)"; cargo run --profile dist --locked -p bench --example bench -- large-store --klamm $(or $(GIVEN_BIN),dist/klamm) \
-	  --scratch $(ABSOLUTE_TARGET_DIR)/bench $(if $(GB),--gb $(GB)) --report $(if $(GB)$(KLAMM_BIN),$(TARGET_DIR)/bench,integration/bench/reports)/large-store.md
-
-.PHONY: bench-lab
-bench-lab: dist/klamm ## Measure what clusters of the lab cost, with their snapshots, clocks and seeds
-	KLAMM_BIN="$$PWD"/dist/klamm integration/lab/bench
-
-.PHONY: bench-registry
-bench-registry: dist/klamm setup-bench ## Measure the schema registry, its lookups next to Apicurio's, and schema validation
-	KLAMM_BIN="$$PWD"/dist/klamm integration/frameworks/registry/bench
-
-.PHONY: bench-sql
-bench-sql: dist/klamm ## Measure klamm sql over a million records (or RECORDS), next to the sqlite3 shell
-	KLAMM_BIN="$$PWD"/dist/klamm integration/frameworks/duckdb/bench $(RECORDS)
-
-.PHONY: bench-continuous
-bench-continuous: dist/klamm ## Measure a continuous query over two million records (or RECORDS), next to Kafka Streams
-	KLAMM_BIN="$$PWD"/dist/klamm integration/frameworks/duckdb/bench-continuous $(RECORDS)
-
-.PHONY: bench-console
-bench-console: dist/klamm setup-test ## Measure the console: its cost when idle, its pages with 50,000 topics, and a search of 1 GB
-	KLAMM_BIN="$$PWD"/dist/klamm python3 -B integration/console/bench.py
-
-.PHONY: bench-tiered
-bench-tiered: dist/klamm setup-test ## Measure CPU and memory of tiered storage for 1 GB (or GB), next to Apache Kafka
-	KLAMM_BIN="$$PWD"/dist/klamm python3 -B integration/frameworks/object-stores/bench.py $(or $(GB),1)
-
-.PHONY: bench-backup
-bench-backup: dist/klamm setup-core ## Measure a backup, a second one, and restores of 1 GB (or GB) as a topic and as a node, next to a producer and a plain copy
-	KLAMM_BIN="$$PWD"/dist/klamm python3 -B integration/frameworks/object-stores/bench_backup.py $(or $(GB),1)
-
-# cargo also builds the binary for a benchmark, with the crates' test-util features. It must not replace target/dist/klamm.
-.PHONY: bench-micro
-bench-micro: setup ## Micro-benchmarks of the steps of a request (criterion). FILTER="produce" selects by name
-	cargo bench --profile dist --locked --target-dir $(TARGET_DIR)/micro -p klamm --bench request -- $(FILTER)
-
-.PHONY: flame
-flame: setup ## Profile klamm with perf under WORKLOAD=produce, consume, requests or latency; writes target/flame
-	cargo build --profile profiling --locked -p klamm
-	cargo build --profile dist --locked -p bench --example bench
-	FLAME_TARGET=$(ABSOLUTE_TARGET_DIR) scripts/flame.sh $(WORKLOAD) $(SECONDS_OF_LOAD)
-
-##@ Packages
-
-# The programs and packages that users install. A package carries dist/klamm, or the program that KLAMM_BIN names.
-ALL_PACKAGES := python node java debian image helm
-# The Debian package and the image need a Linux program and Debian's tools.
-PACKAGES ?= $(filter-out $(if $(filter Darwin,$(shell uname -s)),debian image),$(ALL_PACKAGES))
-package = @set -e; for package in $(PACKAGES); do scripts/package-$$package.sh $(1); done
-
-# Makes dist/klamm out of date when TARGET changes.
-TARGET_STAMP := $(TARGET_DIR)/dist-for-$(or $(TARGET),host)
-$(TARGET_STAMP):
-	@mkdir -p $(TARGET_DIR) && rm -f $(TARGET_DIR)/dist-for-* && touch "$@"
-
-DIST_INPUTS := Cargo.toml Cargo.lock rust-toolchain.toml .cargo/config.toml packages/binary/nss.c scripts/package-binary.sh scripts/rocksdb.sh \
-  scripts/rocksdb-crc32c.cc
-dist/klamm: $(TARGET_STAMP) $(DIST_INPUTS) $(shell find src crates -type f) | setup ## The fully optimized, static binary of the packages and benchmarks
-	scripts/package-binary.sh $(ABSOLUTE_TARGET_DIR)
-
-.PHONY: packages
-packages: $(if $(KLAMM_BIN),,dist/klamm) ## Everything that users install, into dist/: program, wheel, npm packages, jar, .deb, image, chart. PACKAGES="python node"
-	$(call package,build)
-
-IMAGE = $(or $(KLAMM_DIST),dist)/klamm-image
-.PHONY: image-multiarch
-image-multiarch: ## One image for x86-64 and ARM: dist/klamm-image-multiarch.tar
-	$(MAKE) packages PACKAGES=image TARGET=aarch64-unknown-linux-gnu
-	cp $(IMAGE).tar $(IMAGE)-linux-aarch64.tar
-	$(MAKE) packages PACKAGES=image TARGET=x86_64-unknown-linux-gnu
-	cp $(IMAGE).tar $(IMAGE)-linux-x86_64.tar
-	python3 -B scripts/multiarch-image.py $(IMAGE)-multiarch.tar $(IMAGE)-linux-{aarch64,x86_64}.tar
-
-.PHONY: test-packages
-test-packages: packages ## Install each package outside the clone and run its main job
-	$(call package,test)
-
-# The Go module carries no program, and integration/tests/it/lab.rs tests it. Without its symbols the program packs much faster.
-.PHONY: test-packages-debug
-test-packages-debug: $(if $(KLAMM_BIN),,test-build) ## test-packages for Python, Node.js and Java with the debug binary, which dist/ has afterwards
-	strip -o $(TARGET_DIR)/klamm-stripped $(DEBUG_BIN)
-	$(MAKE) test-packages PACKAGES="python node java" KLAMM_BIN=$(ABSOLUTE_TARGET_DIR)/klamm-stripped
-
-.PHONY: test-kubernetes
-test-kubernetes: $(if $(KLAMM_BIN),,dist/klamm) ## The Helm chart on a real single-node Kubernetes, under load; needs root. ARGS="…" are pytest's arguments
-	KLAMM_BIN=$(call absolute,$(or $(GIVEN_BIN),dist/klamm)) integration/kubernetes/run $(TARGET_DIR)/test-logs $(ARGS)
-
-.PHONY: test-compose
-test-compose: $(if $(KLAMM_BIN),,dist/klamm) ## The Compose files of examples/, under podman; needs root
-	@scripts/setup-test.sh promtool
-	scripts/package-image.sh build
-	scripts/package-image.sh examples
-
-.PHONY: test-spring
-test-spring: $(if $(KLAMM_BIN),,dist/klamm) ## The jars with Spring Boot 3.3 to 4, in Maven and in Gradle 9.1 or newer. BOOT_VERSIONS="3.5.16"
-	scripts/package-java.sh build
-	scripts/package-java.sh matrix
-
-AARCH64_PACKAGES = $(filter-out helm,$(PACKAGES))
-.PHONY: test-aarch64
-test-aarch64: $(if $(PEER),,build) ## Cross-build the packages for ARM and run their program under qemu, in turns with this machine's program or PEER
-	$(MAKE) packages TARGET=aarch64-unknown-linux-gnu PACKAGES="$(AARCH64_PACKAGES)"
-	PEER=$(call absolute,$(or $(call escape,$(PEER)),$(TARGET_DIR)/release/klamm)) scripts/test-aarch64.sh $(AARCH64_PACKAGES)
-
-.PHONY: test-release
-test-release: $(if $(KLAMM_BIN),,test-build) ## Test the GitHub action, and the publishing steps of a release against stand-ins
-	KLAMM_BIN=$(DEBUG_BIN) integration/release/run test_action.py test_release.py test_wheel.py
-
-.PHONY: rehearse-release
-rehearse-release: $(if $(KLAMM_BIN),,test-build) ## Publish a release to registries on loopback, install it by name and run it; needs root. ARGS="…" are pytest's arguments
-	KLAMM_BIN=$(DEBUG_BIN) integration/release/rehearsal/run $(ARGS)
-
-# Steps of other targets, which `make help` does not list.
+# Steps of other targets, which the help does not list.
 
 .PHONY: setup-console
 setup-console:
 	@integration/console/setup
-
-.PHONY: setup-bench
-setup-bench:
-	@scripts/setup-bench.sh
 
 # Enough for commands that link nothing.
 .PHONY: setup-tools

@@ -25,8 +25,9 @@ def commands(block: Block) -> list[list[str]]:
 
 def check_make(arguments: list[str]) -> None:
     subprocess.run(["make", "--dry-run", *arguments], cwd=ROOT, check=True, stdout=subprocess.DEVNULL)
+    makefiles = read("Makefile", "integration/bench/Makefile", "packages/Makefile")
     for variable in re.findall(r"\b([A-Z_]+)=", " ".join(arguments)):
-        assert f"$({variable})" in read("Makefile"), f"the Makefile does not use {variable}"
+        assert f"$({variable})" in makefiles, f"no Makefile uses {variable}"
 
 
 def check_helm(arguments: list[str]) -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from catalog import ROOT
 
+MAKEFILES = ["Makefile", "integration/bench/Makefile", "packages/Makefile"]
 SCRIPTS = ["build.sh", "dependencies.sh", "rocksdb.sh", "setup.sh", "setup-test.sh"]
 
 
@@ -32,7 +33,9 @@ class Paths(unittest.TestCase):
             stand_in(self.scratch / "bin" / program)
         for directory in ["src", "crates"]:
             (self.clone / directory).mkdir()
-        shutil.copy(ROOT / "Makefile", self.clone)
+        for makefile in MAKEFILES:
+            (self.clone / makefile).parent.mkdir(exist_ok=True)
+            shutil.copy(ROOT / makefile, self.clone / makefile)
         shutil.copy(ROOT / "scripts/huge-pages.sh", self.clone / "scripts")
 
     def make(self, *arguments: str, **variables: str) -> list[str]:
@@ -63,3 +66,9 @@ class Paths(unittest.TestCase):
         self.assertIn("dependencies.sh|restore|target|debug||", self.make("test"))
         self.assertEqual(self.make("test-console")[-1], f"run|{self.clone}/target/debug/klamm|")
         self.assertEqual(self.make("test-console", "KLAMM_BIN=old one/klamm")[-1], f"run|{self.clone}/old one/klamm|")
+
+    def test_help_lists_the_everyday_targets_and_names_the_full_list(self) -> None:
+        everyday = [line.split()[1] for line in self.make()[1:]]
+        everything = [line.split()[1] for line in self.make("help-all") if line.startswith("  make ")]
+        self.assertLessEqual({"run", "test", "help-all"}, set(everyday))
+        self.assertLessEqual({"test-all", "bench", "dist/klamm", "packages"}, set(everything) - set(everyday))
