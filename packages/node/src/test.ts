@@ -162,11 +162,10 @@ export async function kafka({ seed, topics, config, ...others }: ClusterOptions 
   const made = (await send(connection, 'POST', '/lab/clusters', wishes)) as {
     name: string
     bootstrap_servers: string
-    /** The lab of an older klamm has none. */
-    schema_registry_url?: string
-    warnings?: string[]
+    schema_registry_url: string
+    warnings: string[]
   }
-  for (const warning of made.warnings ?? []) console.warn(WARNING + warning)
+  for (const warning of made.warnings) console.warn(WARNING + warning)
   if (KEEP) console.error(`klamm keeps cluster ${made.name} at ${made.bootstrap_servers}`)
   const ask = (method: string, path: string, body?: unknown) =>
     send(false, method, `/lab/clusters/${encodeURIComponent(made.name)}${path}`, body)
@@ -189,7 +188,7 @@ export async function kafka({ seed, topics, config, ...others }: ClusterOptions 
   return {
     bootstrapServers: made.bootstrap_servers,
     brokers: made.bootstrap_servers.split(','),
-    schemaRegistryUrl: made.schema_registry_url ?? '',
+    schemaRegistryUrl: made.schema_registry_url,
     clock: {
       async now() { return new Date(await now()) },
       async stop() { await change('stop') },

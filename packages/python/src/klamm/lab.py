@@ -153,11 +153,11 @@ class Kafka:
         self._lease = _Lease(url, self.name, bool(wishes.get("keep")), connection, weakref.ref(self))
         _OPEN.add(self._lease)
         self.bootstrap_servers: str = cluster["bootstrap_servers"]
-        # The registry starts when its first client connects. The lab of an older klamm has none.
-        self.schema_registry_url: str = cluster.get("schema_registry_url", "")
+        # The registry starts when its first client connects.
+        self.schema_registry_url: str = cluster["schema_registry_url"]
         self.clock = Clock(self)
         try:
-            for warning in cluster.get("warnings", ()):
+            for warning in cluster["warnings"]:
                 warnings.warn(f"klamm: {warning}", stacklevel=3)
         except Warning:
             # Warnings are configured as errors, so nobody gets this object to close it.

@@ -17,7 +17,6 @@ import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
@@ -61,12 +60,8 @@ public final class KafkaLab implements AutoCloseable {
             String made = send(connection, "POST", "/lab/clusters", Json.write(plan));
             name = field(made, "name");
             bootstrapServers = field(made, "bootstrap_servers");
-            // The lab of an older klamm has neither of these fields.
-            Map<?, ?> fields = (Map<?, ?>) Json.parse(made);
-            schemaRegistryUrl = Objects.toString(fields.get("schema_registry_url"), "");
-            if (fields.containsKey("warnings")) {
-                ((List<?>) fields.get("warnings")).forEach(warning -> System.err.println("klamm warning: " + warning));
-            }
+            schemaRegistryUrl = field(made, "schema_registry_url");
+            ((List<?>) Json.field(made, "warnings")).forEach(warning -> System.err.println("klamm warning: " + warning));
         } catch (IOException error) {
             throw new UncheckedIOException("cannot use the lab at " + url, error);
         }
