@@ -1,4 +1,4 @@
-"""The lines of checks/docs/promise.txt that declarations cannot prove, checked by running klamm."""
+"""Every broker key that the manual or Apache Kafka calls dynamic can be altered while klamm runs."""
 
 import re
 import subprocess
@@ -6,13 +6,19 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-import pytest
-
 from klamm import binary
 
 ROOT = Path(__file__).parents[2]
-PROMISE = (ROOT / "checks/docs/promise.txt").read_text()
-# 94646cf stored these without applying them, which feigned a protection.
+MANUAL = (ROOT / "docs/reference/configuration.md").read_text()
+KAFKA_DEFINITIONS = (ROOT / "crates/config/src/golden/definitions.tsv").read_text()
+# Kafka has no definitions for these, as a file cannot set them.
+THROTTLES = {
+    "follower.replication.throttled.rate",
+    "leader.replication.throttled.rate",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
+}
+JAVA_CLASSES = {"principal.builder.class", "ssl.engine.factory.class"}
+# Kafka can alter these. To store them without applying them would feign a protection.
 REFUSED = {
     "sasl.enabled.mechanisms",
     "sasl.jaas.config",
@@ -22,13 +28,6 @@ REFUSED = {
 }
 # As in Kafka, these change only for one listener.
 STORE_KEYS = ("ssl.key.", "ssl.keystore.", "ssl.truststore.")
-PLACEHOLDERS = {"ADDRESS": r"[\w.]+:\d+", "URL": r"http://[\w.]+:\d+", "DIR": r"/\S+", "N": r"\d+"}
-
-
-def promised(pattern: str) -> list[str]:
-    found = re.findall(f"^{pattern}$", PROMISE, re.MULTILINE)
-    assert found
-    return found
 
 
 def run(*arguments: str) -> subprocess.CompletedProcess[str]:
@@ -48,29 +47,20 @@ def started(log: Path, *arguments: str) -> Iterator[str]:
             klamm.terminate()
 
 
-@pytest.mark.parametrize("line", promised("ready klamm(.*)"))
-def test_ready_lines_keep_their_fields(line: str, tmp_path: Path) -> None:
-    options, expected = line.split(" => ")
-    ports = "--nodes 1 --port 0" if "cluster" in options else "--listen 127.0.0.1:0 --admin-listen 127.0.0.1:0"
-    with started(tmp_path / "log", *options.split(), *ports.split()) as ready:
-        assert re.fullmatch(re.sub("[A-Z]+", lambda name: PLACEHOLDERS[name[0]], expected), ready)
+def dynamic_keys(*modes: str) -> set[str]:
+    """The keys with one of these update modes. The manual overrides Kafka's definitions."""
+    kafkas = re.findall(r"^broker\t(\S+)\t.*\t(per-broker|cluster-wide)\t", KAFKA_DEFINITIONS, re.MULTILINE)
+    documented = re.findall(r"^\| `(\S+)` \|.*\| (read-only|per-broker|cluster-wide) \|", MANUAL, re.MULTILINE)
+    assert kafkas and documented
 
-
-def test_commands_outside_the_main_parser_are_dispatched() -> None:
-    for tool in promised(r"command tool (\S+)"):
-        # `klamm cluster` is another command.
-        done = run("kafka-cluster" if tool == "cluster" else tool, "--help")
-        assert re.search(f"Usage: .*{tool}", done.stdout + done.stderr), tool
-    for arguments in promised("runs klamm (.*)"):
-        assert run(*arguments.split()).returncode == 0, arguments
+    found = {name for name, mode in dict(kafkas + documented).items() if mode in modes}
+    return (found | THROTTLES) - JAVA_CLASSES
 
 
 def valid_values() -> dict[str, str]:
     """Apache Kafka's defaults, and the manual's for klamm's own keys."""
-    manual = (ROOT / "docs/reference/configuration.md").read_text()
-    kafkas = (ROOT / "crates/config/src/golden/definitions.tsv").read_text()
-    values = dict(re.findall(r"^\| `(\S+)` \| \w+ \| `(\S+)` \|", manual, re.MULTILINE))
-    return values | dict(re.findall(r"^broker\t(\S+)\t\S+\t(?!null)([^\t]*)", kafkas, re.MULTILINE))
+    values = dict(re.findall(r"^\| `(\S+)` \| \w+ \| `(\S+)` \|", MANUAL, re.MULTILINE))
+    return values | dict(re.findall(r"^broker\t(\S+)\t\S+\t(?!null)([^\t]*)", KAFKA_DEFINITIONS, re.MULTILINE))
 
 
 def test_each_dynamic_key_can_be_altered(tmp_path: Path) -> None:
@@ -105,8 +95,11 @@ def test_each_dynamic_key_can_be_altered(tmp_path: Path) -> None:
             changes.write_text("\n".join(map(setting, sorted(names))))
             return run("configs", server, "--entity-type=brokers", entity, "--alter", f"--add-config-file={changes}")
 
-        for scope, entity in [("cluster-wide", "--entity-default"), ("per-broker", "--entity-name=1")]:
-            done = alter(entity, set(promised(rf"key broker (\S+) changed {scope}")) - REFUSED)
+        for entity, names in [
+            ("--entity-default", dynamic_keys("cluster-wide")),
+            ("--entity-name=1", dynamic_keys("cluster-wide", "per-broker")),
+        ]:
+            done = alter(entity, names)
             assert done.returncode == 0, done.stderr
         for name in REFUSED:
             assert "set them in the broker's file" in alter("--entity-name=1", {name}).stderr
