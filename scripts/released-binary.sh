@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# released-binary.sh [COMMIT]   Prints the path of a release's binary, by default that of ./latest-release. The first call builds it from
-# git with the release's own `make build`; an interrupted build resumes at the next call.
+# released-binary.sh [COMMIT]   Prints the path of an earlier commit's binary, by default that of ./previous-main. The first call builds it
+# from git with the commit's own `make build`; an interrupted build resumes at the next call.
 #
 # KLAMM_CACHE       has the binary as releases/COMMIT/klamm (default: $XDG_CACHE_HOME/klamm or ~/.cache/klamm)
 # CARGO_TARGET_DIR  gets the compiler's output in releases/COMMIT, and keeps it (default: a directory that is removed after the build)
@@ -10,7 +10,7 @@ cd "$(dirname "$0")/.."
 fail() { echo "released-binary.sh: $*" >&2; exit 1; }
 absolute() { if [[ "$1" = /* ]]; then echo "$1"; else echo "$PWD/$1"; fi; }
 
-commit="${1:-$(cat scripts/latest-release)}"
+commit="${1:-$(cat scripts/previous-main)}"
 # A branch can move, so its name is no cache key.
 [[ $# -le 1 && "$commit" =~ ^[0-9a-f]{7,40}$ ]] || fail "expected one commit hash of 7 to 40 digits, not '$*'."
 cache="$(absolute "${KLAMM_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/klamm}")"
@@ -28,7 +28,7 @@ unpack() {
   rm -rf "$work"
   mkdir "$work"
   git archive "$commit" | tar -xf - -C "$work"
-  # The release may use the cached dependencies, but saving its own would evict those of the current version.
+  # The commit may use the cached dependencies, but saving its own would evict those of the current version.
   if [ -f "$work/scripts/dependencies.sh" ]; then
     git show "$commit:scripts/dependencies.sh" | awk 'NR == 2 { print "[ $1 != save ] || exit 0" } 1' >"$work/scripts/dependencies.sh"
   fi

@@ -1,20 +1,21 @@
 #!/usr/bin/env bash
-# test-released.sh [PART…]   Runs the manual and the package tests of the latest release, from git, with the packages of this checkout and
-# the program that KLAMM_BIN names (default: target/debug/klamm). It needs `make setup-test`.
-# The parts are lists, rust, manual, lab, python, node, java and go; by default all.
+# test-released.sh [PART…]   Runs the manual and the package tests of the commit in ./previous-main, from git, with the packages of this
+# checkout and the program that KLAMM_BIN names (default: target/debug/klamm). It needs `make setup-system setup-core`, and installs the
+# clients that the commit pins. The parts are manual, lab, python, node, java and go; by default all.
+# A deliberate break adapts those tests in integration/upgrade-COMMIT.patch.
 set -euo pipefail
 . "$(dirname "$0")/apt.sh"
 KLAMM_BIN="$(realpath "${KLAMM_BIN:-$(dirname "$0")/../target/debug/klamm}")"
-export KLAMM_BIN
+# The same default as in setup-test.sh, which installs Prometheus and SeaweedFS.
+export KLAMM_BIN KLAMM_CACHE="${KLAMM_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/klamm}"
 cd "$(dirname "$0")/.."
 
-PARTS=(lists rust manual lab python node java go)
-# What users wrote against the release, and what runs it.
-RELEASED=(README.md docs integration/{manual,lab,clients,frameworks,peer}
+PARTS=(manual lab python node java go)
+# What users wrote against the previous main, and what runs it. The pinned Python packages need the Python of that commit.
+PREVIOUS=(README.md docs examples .python-version integration/{manual,lab,clients,frameworks,peer}
   packages/{python/tests,python/requirements-dev.txt,node/test,java/test,go/testdata} 'packages/go/*_test.go')
 
-root="$PWD"
-commit="$(cat scripts/latest-release)"
+commit="$(cat scripts/previous-main)"
 [ "$#" != 0 ] || set -- "${PARTS[@]}"
 for part in "$@"; do
   printf '%s\n' "${PARTS[@]}" | grep -xF -e "$part" >/dev/null || fail "unknown part $part: expected some of ${PARTS[*]}."
@@ -25,28 +26,20 @@ work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 
 mkdir "$work/tree"
-git ls-files -z --cached --others --exclude-standard -- "${RELEASED[@]/#/:!}" |
+git ls-files -z --cached --others --exclude-standard -- "${PREVIOUS[@]/#/:!}" |
   tar -c --null --ignore-failed-read -T - -f - | tar -xf - -C "$work/tree"
-git archive "$commit" "${RELEASED[@]}" | tar -xf - -C "$work/tree"
+git archive "$commit" "${PREVIOUS[@]}" | tar -xf - -C "$work/tree"
 cd "$work/tree"
 git init --quiet
 [ ! -f "integration/upgrade-$commit.patch" ] || git apply "integration/upgrade-$commit.patch"
 
-check_list() {
-  git -C "$root" show "$commit:$1" >"$work/list" || return
-  ! grep -vxFf "$1" "$work/list" || fail "these lines were released: put them back into $1."
-}
-
-# Compiles the release's uses of the Rust API. A target directory of its own keeps this copy out of the build of the checkout.
-check_rust_api() {
-  if ! git -C "$root" cat-file -e "$commit:tests/released_api" 2>/dev/null; then
-    echo "$commit has no tests/released_api. The uses in this checkout were generated from its API."
-    return
-  fi
-  rm -r tests/released_api
-  git -C "$root" archive "$commit" tests/released_api | tar -xmf - || return
-  [ ! -f "$root/.cargo/rocksdb.toml" ] || cp "$root/.cargo/rocksdb.toml" .cargo/
-  CARGO_TARGET_DIR="$(cd "$root" && realpath "${CARGO_TARGET_DIR:-target}")/released-api" cargo check --locked -p klamm --test released_api
+# The cache names each installation after its pins, so those of the two commits never replace each other.
+set_up_manual() {
+  local framework
+  integration/manual/setup || return
+  while IFS= read -r framework; do
+    "$framework/setup" </dev/null || return
+  done < <(grep -ohE 'integration/frameworks/[a-z-]+' integration/manual/*.py | sort -u)
 }
 
 # Without its symbols the program packs much faster.
@@ -55,13 +48,11 @@ check_package() {
   strip -o "$work/klamm" "$KLAMM_BIN" && KLAMM_BIN="$work/klamm" "scripts/package-$1.sh" build && "scripts/package-$1.sh" test
 }
 
+# The tests that are left out read the repository's own files, which are no interface.
 check() {
   case "$1" in
-    lists) check_list checks/docs/promise.txt ;;
-    rust) check_rust_api ;;
-    # The ignored tests read the repository's own files, which are no interface.
-    manual) integration/manual/setup && integration/manual/run -n 2 --ignore test_not_run.py ;;
-    lab) integration/lab/setup && integration/lab/run -n 2 --ignore test_promise.py ;;
+    manual) set_up_manual && integration/manual/run -n 2 --ignore test_not_run.py -k 'not test_every_alert_links_to_its_own_entry' ;;
+    lab) integration/lab/setup && integration/lab/run -n 2 --ignore test_promise.py --ignore test_dynamic_keys.py ;;
     go) integration/lab/setup && integration/lab/go ;;
     *) check_package "$1" ;;
   esac
@@ -72,5 +63,5 @@ for part in "$@"; do
   echo "== $part of $commit"
   (check "$part") || failed+=" $part"
 done
-[ -z "$failed" ] || fail "these parts of $commit fail:$failed. See \"Behavior\" in docs/internals/development.md."
+[ -z "$failed" ] || fail "these parts of $commit fail:$failed. See \"Backward compatibility\" in docs/internals/development.md."
 echo "These parts of $commit pass: $*"

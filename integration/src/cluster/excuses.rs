@@ -9,8 +9,6 @@ pub enum Excuse {
     /// The broker at this address was paused. Once resumed, it acts as coordinator and leader until it learns of its
     /// successors. Like Apache Kafka, it refuses newer producer epochs and transactions, which it does not know.
     Frozen(String),
-    /// Nodes run an earlier release, whose coordinators refuse transactions when they reload. Any broker may pass that on.
-    EarlierRelease,
 }
 
 #[derive(Debug)]
@@ -34,15 +32,7 @@ impl Excuses {
 
     /// To be called when every running node is seen to be back in the cluster.
     pub fn end_freezes(&self) {
-        self.end(|excuse| matches!(excuse, Excuse::Frozen(_)));
-    }
-
-    pub fn end_earlier_release(&self) {
-        self.end(|excuse| *excuse == Excuse::EarlierRelease);
-    }
-
-    fn end(&self, is_over: impl Fn(&Excuse) -> bool) {
-        for period in self.periods().iter_mut().filter(|period| is_over(&period.excuse)) {
+        for period in self.periods().iter_mut() {
             period.ended_at.get_or_insert_with(Instant::now);
         }
     }
@@ -51,11 +41,8 @@ impl Excuses {
     #[must_use]
     pub fn find(&self, broker: &str, since: Instant) -> Option<Excuse> {
         for period in self.periods().iter() {
-            let covers_broker = match &period.excuse {
-                Excuse::Frozen(address) => address == broker,
-                Excuse::EarlierRelease => true,
-            };
-            if covers_broker && period.ended_at.is_none_or(|ended_at| ended_at >= since) {
+            let Excuse::Frozen(address) = &period.excuse;
+            if address == broker && period.ended_at.is_none_or(|ended_at| ended_at >= since) {
                 return Some(period.excuse.clone());
             }
         }
@@ -81,12 +68,8 @@ mod tests {
         assert_eq!(excuses.find("one:9092", after), Some(frozen.clone()));
         assert_eq!(excuses.find("two:9092", before), None);
 
-        excuses.begin(Excuse::EarlierRelease);
         excuses.end_freezes();
         assert_eq!(excuses.find("one:9092", before), Some(frozen));
-        assert_eq!(excuses.find("one:9092", after), Some(Excuse::EarlierRelease));
-
-        excuses.end_earlier_release();
         assert_eq!(excuses.find("one:9092", after), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Rolling upgrades from the latest release to the binary under test.
+//! Rolling upgrades from the previous main to the binary under test.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -9,15 +9,14 @@ use integration::cluster::{Cluster, Kind, Layout, PATIENCE, Voters};
 use integration::load::Shape;
 use integration::wire::{Connection, Handshake};
 use integration::{report, until};
-use tempfile::TempDir;
 
 use crate::secured::logins::log_in;
 use crate::secured::tool;
 
 const TOPIC: &str = "orders";
 
-/// Builds the release unless it is in the cache.
-pub(crate) fn released_binary() -> PathBuf {
+/// Builds the previous main unless it is in the cache.
+pub(crate) fn previous_main_binary() -> PathBuf {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/released-binary.sh");
     let output = Command::new(script).stderr(Stdio::inherit()).output().expect("the script can be started");
     assert!(output.status.success(), "scripts/released-binary.sh failed; see above");
@@ -44,14 +43,14 @@ fn demote(cluster: &mut Cluster, id: i32) {
 }
 
 #[test]
-fn a_cluster_of_the_latest_release_is_upgraded_node_by_node() {
-    let released = released_binary();
+fn a_cluster_of_the_previous_main_is_upgraded_node_by_node() {
+    let previous_main = previous_main_binary();
     let layout = Layout::three(Kind::Klamm, Voters::Fixed)
         .quick()
         .with("metadata.log.max.record.bytes.between.snapshots", "2048");
     let mut cluster = Cluster::prepare(layout);
     for node in &mut cluster.nodes {
-        node.binary = Some(released.clone());
+        node.binary = Some(previous_main.clone());
     }
     cluster.launch_all(3);
     cluster.until("a metadata snapshot on every node", |cluster| {
@@ -71,13 +70,13 @@ fn a_cluster_of_the_latest_release_is_upgraded_node_by_node() {
             upgrade(cluster, id);
             settle(cluster);
         }
-        // Node 1 has followed leaders of the release. Now the release has to follow upgraded ones.
+        // Node 1 has followed leaders of the previous main. Now that has to follow upgraded ones.
         demote(cluster, 3);
         settle(cluster);
         upgrade(cluster, 3);
         settle(cluster);
     });
-    report(&format!("three nodes of the latest release upgraded: {summary:?}"));
+    report(&format!("three nodes of the previous main upgraded: {summary:?}"));
 }
 
 const AS_ADMIN: Handshake = |socket| {
@@ -94,7 +93,7 @@ impl SecuredCluster {
         let layout = Layout { handshake: AS_ADMIN, ..Layout::three(Kind::Klamm, Voters::Fixed).quick() };
         let mut secured = Self(Cluster::prepare(layout));
         for id in 1..=3 {
-            secured.0.node_mut(id).binary = Some(released_binary());
+            secured.0.node_mut(id).binary = Some(previous_main_binary());
             secured.set_options(id, options);
         }
         secured.0.launch_all(3);
@@ -164,7 +163,7 @@ fn a_secured_upgrade_keeps_revocations_and_applies_edits_under_either_controller
     secured.expect("eve", "secret", Some(""));
     secured.revoke("revoked");
 
-    // The node that is upgraded first starts under a controller of the release.
+    // The node that is upgraded first starts under a controller of the previous main.
     let controller = secured.0.controller();
     let first = controller % 3 + 1;
     let second = first % 3 + 1;
@@ -180,7 +179,7 @@ fn a_secured_upgrade_keeps_revocations_and_applies_edits_under_either_controller
     secured.expect("bob", "second", Some("added kept revoked-later"));
     secured.expect("eve", "secret", None);
 
-    // The release replays what an upgraded controller writes, and starts under it.
+    // The previous main replays what an upgraded controller writes, and starts under it.
     demote(&mut secured.0, controller);
     secured.0.await_brokers();
     secured.revoke("revoked-later");
@@ -194,25 +193,4 @@ fn a_secured_upgrade_keeps_revocations_and_applies_edits_under_either_controller
     secured.restart(first, EDITED);
     secured.expect("bob", "third", Some("added kept"));
     secured.expect("bob", "second", None);
-}
-
-#[test]
-fn a_start_whose_rules_the_controller_of_the_release_refuses_stores_no_user() {
-    let home = TempDir::new().expect("a temporary directory");
-    let secrets = format!("--secrets-dir={}", home.path().join("secrets").display());
-    let layout =
-        Layout { handshake: AS_ADMIN, ..Layout::one(Kind::Klamm) }.with_extra_nodes(1, Kind::Klamm, "broker");
-    let mut secured = SecuredCluster(Cluster::prepare(layout));
-    for node in &mut secured.0.nodes {
-        node.options = vec!["--user=admin:secret".to_owned(), secrets.clone()];
-    }
-    secured.0.node_mut(1).binary = Some(released_binary());
-    secured.0.launch_all(2);
-
-    secured.0.terminate(2);
-    secured.0.node_mut(2).options.extend(["--user=eve:secret", "--allow=eve: read t"].map(str::to_owned));
-    secured.0.launch(2);
-    let status = until("the refusal", PATIENCE, || secured.0.node_mut(2).ended());
-    assert!(!status.success() && secured.0.node(2).log_text().contains("upgrade the controllers first"));
-    assert_eq!(secured.run(1, "eve", "secret", "topics --list"), None);
 }

@@ -8,13 +8,12 @@ use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use integration::chance::Random;
-use integration::cluster::excuses::Excuse;
 use integration::cluster::work::{Load, Progress, under_load};
 use integration::cluster::{Cluster, Voters};
 use integration::faults::Condition;
 use integration::load::Shape;
+use integration::report;
 use integration::transactions::{self, Work, under_transactions};
-use integration::{binary, report};
 
 use super::client::{REGISTRY_PORT, file};
 use super::full_disks::REMEDIES;
@@ -223,7 +222,7 @@ impl Life {
         });
     }
 
-    fn found(seed: u64, release: Option<&PathBuf>) -> (Self, Cluster) {
+    fn found(seed: u64, previous_main: Option<&PathBuf>) -> (Self, Cluster) {
         let setup = Setup::of(seed);
         note("Setup", format!("{setup:?}"));
         let mut cluster = Cluster::prepare(setup.layout());
@@ -247,15 +246,11 @@ impl Life {
             setup,
         };
         life.set_options(&mut cluster);
-        // A release that is itself under test gets no excuse.
-        if release.is_some_and(|release| release.canonicalize().ok() != binary().canonicalize().ok()) {
-            cluster.excuses.begin(Excuse::EarlierRelease);
-        }
         for id in (1..=MACHINES).filter(|_| life.setup.delays) {
             cluster.set_condition(id, Condition::Delays, life.random.below(u64::MAX).cast_signed());
         }
         for id in (1..).take(life.setup.controllers + life.setup.brokers) {
-            cluster.node_mut(id).binary = release.cloned();
+            cluster.node_mut(id).binary = previous_main.cloned();
             life.launch_joining(&mut cluster, id);
             if life.setup.as_printed {
                 note("AsPrinted", format!("node {id}"));
@@ -344,13 +339,13 @@ pub fn compare_transactions(cluster: &mut Cluster) -> usize {
         .sum()
 }
 
-pub fn live(seed: u64, steps: &[u64], release: Option<PathBuf>) {
+pub fn live(seed: u64, steps: &[u64], previous_main: Option<PathBuf>) {
     // The first failure of any thread ends the namespace and its processes, and leaves their logs.
     std::panic::set_hook(Box::new(|failure| {
         note("Failure", failure.payload_as_str().unwrap_or_default());
         std::process::exit(1);
     }));
-    let (life, cluster) = &mut Life::found(seed, release.as_ref());
+    let (life, cluster) = &mut Life::found(seed, previous_main.as_ref());
     let load = Load {
         shape: Shape { topic: ORDERS.into(), partitions: 2, batch_records: 4, value_bytes: 300 },
         writers: 1,

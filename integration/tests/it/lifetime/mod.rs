@@ -44,7 +44,7 @@ const CI_STEPS: u64 = 6;
 const LONG: Duration = Duration::from_secs(3 * 3600);
 /// Variables of a life's process.
 const LIFE: &str = "KLAMM_LIFETIME_SEED";
-const RELEASE: &str = "KLAMM_LIFETIME_RELEASE";
+const PREVIOUS_MAIN: &str = "KLAMM_LIFETIME_PREVIOUS_MAIN";
 const SELECTED: &str = "KLAMM_LIFETIME_STEPS";
 
 struct Outcome {
@@ -94,7 +94,7 @@ fn run(test: &str, seed: u64, steps: &[u64]) -> Outcome {
         .env(LIFE, seed.to_string())
         .env(SELECTED, list(steps));
     if Setup::of(seed).upgrades {
-        command.env(RELEASE, crate::release_upgrade::released_binary());
+        command.env(PREVIOUS_MAIN, crate::release_upgrade::previous_main_binary());
     }
     let began = Instant::now();
     let status = command.stdout(output.try_clone().expect("a second handle")).stderr(output).status();
@@ -183,14 +183,14 @@ fn search() {
 #[test]
 fn random_clusters_stay_safe_and_live() {
     match variable(LIFE).filter(|_| network::run_isolated()) {
-        Some(seed) => life::live(seed, &selected_steps(), env::var_os(RELEASE).map(PathBuf::from)),
+        Some(seed) => life::live(seed, &selected_steps(), env::var_os(PREVIOUS_MAIN).map(PathBuf::from)),
         None => search(),
     }
 }
 
-/// A new choice changes what a seed stands for. Building the last release would take too long for every change.
+/// A new choice changes what a seed stands for. Building the previous main would take too long for every change.
 #[test]
-fn the_life_of_ci_is_monitored_and_needs_no_release() {
+fn the_life_of_ci_is_monitored_and_needs_no_previous_main() {
     let setup = Setup::of(CI_SEED);
     assert!(
         matches!(setup, Setup { brokers: 3, as_printed: true, monitored: true, upgrades: false, .. }),

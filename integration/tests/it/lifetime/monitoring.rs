@@ -127,7 +127,7 @@ pub fn alert_of(fault: Fault, id: i32, is_broker: bool) -> Option<String> {
 }
 
 impl Life {
-    /// The rules belong to the binary under test, not to the release before an upgrade.
+    /// The rules belong to the binary under test, not to the previous main.
     fn is_monitored(&self, cluster: &Cluster) -> bool {
         self.setup.monitored && cluster.nodes.iter().all(|node| node.binary.is_none())
     }

@@ -360,7 +360,6 @@ impl Life {
         } else {
             self.restart_all(cluster);
         }
-        cluster.excuses.end_earlier_release();
         self.settle(cluster);
     }
 

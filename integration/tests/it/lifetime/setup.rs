@@ -63,7 +63,7 @@ pub struct Setup {
     pub security: Security,
     pub tiering: bool,
     pub registry: bool,
-    /// The cluster is founded by the last release.
+    /// The cluster is founded by the previous main.
     pub upgrades: bool,
     pub delays: bool,
     pub clock_jumps: bool,
