@@ -4,7 +4,9 @@ integration/tests/it/stored_data/generated.rs has the same rule for the records 
 """
 
 import atexit
+import functools
 import http.client
+import itertools
 import json
 import os
 import re
@@ -92,9 +94,10 @@ def binary():
     return os.path.abspath(sys.argv[1])
 
 
-def klamm(*arguments, stdin=""):
+def klamm(*arguments, stdin="", **variables):
     command = [binary(), *map(str, arguments)]
-    return subprocess.run(command, check=True, input=stdin, stdout=subprocess.PIPE, text=True, env=ENVIRONMENT).stdout
+    environment = ENVIRONMENT | variables
+    return subprocess.run(command, check=True, input=stdin, stdout=subprocess.PIPE, text=True, env=environment).stdout
 
 
 def backdate():
@@ -176,6 +179,9 @@ class Node:
 
         address, self.admin = re.findall(r"127\.0\.0\.1:\d+", until("the start", ready)[0])[:2]
         return Client(address)
+
+    def registry_address(self) -> str:
+        return str(re.findall(r"schema-registry=http://(\S+)", self.log.read_text())[0])
 
     def stop(self):
         self.process.terminate()
@@ -283,12 +289,13 @@ def snapshots(data):
     data.mkdir()
     node = Node(SCRATCH / "lab", "--lab")
     main = node.connect()
-    lab = ("lab", "--at", node.admin)
-    name, address = klamm(*lab, "create").split()[:2]
+    # The command needs a home directory, although it stores nothing there.
+    lab = functools.partial(klamm, "lab", "--at", node.admin, HOME=str(SCRATCH))
+    name, address = lab("create").split()[:2]
     for source, client, file in ((name, Client(address), "memory"), ("main", main, "main")):
         fill_small(client)
-        klamm(*lab, "snapshot", source, f"of-{file}")
-        klamm(*lab, "save", f"of-{file}", data / f"{file}.snapshot")
+        lab("snapshot", source, f"of-{file}")
+        lab("save", f"of-{file}", data / f"{file}.snapshot")
     node.stop()
 
 
@@ -307,8 +314,7 @@ def configure(client, topic, settings):
 
 def fill_registry(node):
     """The versions in format-3-schemas.json, with settings and deletions."""
-    address = re.search(r"schema-registry=http://(\S+)", node.log.read_text())[1]
-    connection = http.client.HTTPConnection(address, timeout=PATIENCE_S)
+    connection = http.client.HTTPConnection(node.registry_address(), timeout=PATIENCE_S)
 
     def call(method, path, body=None):
         connection.request(method, path, body and json.dumps(body), {"Content-Type": "application/json"})
@@ -387,6 +393,53 @@ def fill_tiered(data, bucket):
     snapshot = bucket / "klamm/snapshot"
     until("a snapshot with the last records", lambda: snapshot.exists() and b"[3,25]" in snapshot.read_bytes())
     return node, client
+
+
+def cluster(data: Path) -> None:
+    """Three nodes with two metadata snapshots, and topics that are newer than both.
+
+    One run writes everything, because f31961a7 can delete such topics when it starts.
+    """
+    with three_nodes(data, "--override=metadata.log.max.record.bytes.between.snapshots=16384") as (nodes, clients):
+        sizes = itertools.count(1 << 40)
+
+        def written() -> list[int]:
+            return [node.log.read_text().count("metadata snapshot written") for node in nodes]
+
+        def grow_metadata() -> bool:
+            configure(clients[0], "gone", f"retention.bytes={next(sizes)}")
+            return min(written()) == 2
+
+        clients[0].lead("gone", "1:2:3")
+        # The second snapshot removes the start of the metadata log.
+        until("two metadata snapshots", grow_metadata)
+        clients[0].tool("topics", "--delete", "--topic", "gone")
+        clients[0].lead("newer", "1:2:3")
+        for id, client in enumerate(clients, 1):
+            client.lead(f"only-on-{id}", str(id))
+    assert written() == [2, 2, 2], "a snapshot has the newer topics"
+
+
+def backup(data: Path) -> None:
+    """The output of `klamm backup`, with records from before and after a restart."""
+    node = Node(SCRATCH / "original")
+    client = node.connect()
+    client.create("orders")
+    client.produce(["orders"], range(20))
+    node.stop()
+    node = Node(SCRATCH / "original", REGISTRY, *AUTHORIZER)
+    client = node.connect()
+    fill_beside_orders(node, client)
+    client.tool("backup", data)
+    node.stop()
+
+
+def tiered(data: Path) -> None:
+    """A data directory with its tiered storage in bucket/."""
+    bucket = SCRATCH / "bucket"
+    node, _ = fill_tiered(data, bucket)
+    node.stop()
+    bucket.rename(data / "bucket")
 
 
 def anonymous(entry):

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use integration::cluster::Cluster;
 use integration::http::get;
-use klamm::clock::Clock;
-use klamm::log::batch::BatchView;
-use klamm::log::{LogManager, LogSettings, ReadUpTo};
-use klamm::storage::{Store, StoreOptions};
+use klamm_base::clock::Clock;
+use klamm_log::{LogManager, LogSettings, ReadUpTo};
+use klamm_protocol::batch::BatchView;
+use klamm_storage::{Store, StoreOptions};
 
 use super::Fixture;
 use super::format_3::{ADMIN, check_backup, check_revocation, restore, visible_to};

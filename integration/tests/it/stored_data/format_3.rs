@@ -19,7 +19,7 @@ use super::{COMMITTED, Examples, Fixture, PATIENCE, check, configured, offset_at
 pub(super) const ADMIN: [&str; 2] = ["--user=admin:admin-secret", "--allow=admin: all"];
 /// Must match the stored `__remote_log_metadata`.
 const METADATA_PARTITIONS: &str = "--override=rlmm.config.remote.log.metadata.topic.num.partitions=2";
-const CENTURY_MS: &str = "3153600000000";
+pub(super) const CENTURY_MS: &str = "3153600000000";
 /// Timestamp that asks ListOffsets for the first local offset.
 const EARLIEST_LOCAL: i64 = -4;
 
@@ -59,6 +59,11 @@ fn a_dump_can_be_seeded() {
 
 #[test]
 fn three_nodes_keep_the_topics_from_before_and_after_their_metadata_snapshot() {
+    check_snapshotted_cluster(&Fixture::unpack("format-3-cluster"));
+}
+
+/// Checks what `cluster` of the generator wrote, while each node restarts in turn.
+pub(super) fn check_snapshotted_cluster(fixture: &Fixture) {
     let replicated = [REPLICATED.as_slice(), &["newer"]].concat();
     let unreplicated = ["only-on-1", "only-on-2", "only-on-3"];
     let all = [replicated.as_slice(), &unreplicated].concat();
@@ -72,7 +77,7 @@ fn three_nodes_keep_the_topics_from_before_and_after_their_metadata_snapshot() {
             assert_eq!(topics(connection), expected, "node {id}");
         }
     };
-    let mut cluster = start_cluster(&Fixture::unpack("format-3-cluster"));
+    let mut cluster = start_cluster(fixture);
     check_nodes(&mut cluster);
     for id in 1..=3 {
         assert!(cluster.node(id).log_text().contains("metadata snapshot loaded"), "node {id}");
@@ -190,8 +195,8 @@ pub(super) fn check_backup(backup: &Fixture) {
 }
 
 /// Returns the data directory and the bucket.
-fn unpack_tiered() -> (Fixture, Fixture) {
-    let (directory, bucket) = (Fixture::unpack("format-3-tiered"), Fixture::empty());
+pub(super) fn unpack_tiered(name: &str) -> (Fixture, Fixture) {
+    let (directory, bucket) = (Fixture::unpack(name), Fixture::empty());
     fs::rename(directory.path().join("bucket"), bucket.path()).expect("the bucket");
     (directory, bucket)
 }
@@ -251,13 +256,13 @@ pub(super) fn check_tiered(
 
 #[test]
 fn a_tiered_directory_opens_with_its_local_and_remote_records() {
-    let (directory, bucket) = unpack_tiered();
+    let (directory, bucket) = unpack_tiered("format-3-tiered");
     check_tiered(&directory, &bucket, 3..25, 0..20, false);
 }
 
 #[test]
 fn a_cluster_is_restored_from_its_bucket_alone() {
-    let (_, bucket) = unpack_tiered();
+    let (_, bucket) = unpack_tiered("format-3-tiered");
     let restored = restore(&format!("--remote {}", bucket.path().display()));
     check_tiered(&restored, &bucket, 3..20, 0..0, true);
 }

@@ -4,6 +4,8 @@
 //! `data/format-1.txt` lists the records that the test does not compute.
 
 mod c58673b7;
+mod c87f42cc;
+mod c87f42cc_script;
 mod cd406845;
 mod format_2;
 mod format_2_crashes;
@@ -27,7 +29,7 @@ use kafka_protocol::messages::{
     DescribeConfigsRequest, GroupId, ListOffsetsRequest, MetadataRequest, OffsetFetchRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
-use klamm::log::batch::{BatchView, RecordView};
+use klamm_protocol::batch::{BatchView, RecordView};
 use tempfile::TempDir;
 
 const PATIENCE: std::time::Duration = std::time::Duration::from_secs(120);

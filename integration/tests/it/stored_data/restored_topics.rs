@@ -1,4 +1,4 @@
-//! The backups of earlier releases as sources of `klamm restore --topic`.
+//! The backups of earlier commits as sources of `klamm restore --topic`.
 
 use std::ops::Range;
 
@@ -44,6 +44,19 @@ fn topics_come_back_from_the_backups_of_cd406845() {
 
     klamm(&format!("{restore} --id {older} --topic orders --as older"));
     check_records(&broker, "orders", "older", 0..20);
+}
+
+#[test]
+fn topics_come_back_from_a_backup_of_c87f42cc() {
+    let backup = Fixture::unpack("c87f42cc-backup");
+    let broker = Klamm::spawn(&[]);
+
+    let [id] = ids(&backup);
+    let source = format!("{} --id {id}", backup.path().display());
+    klamm(&format!("restore {source} --topic orders --topic plain -b {}", broker.bootstrap()));
+    check_records(&broker, "orders", "orders", 3..25);
+    check_records(&broker, "plain", "plain", 0..20);
+    check_position(&broker, "orders", 12);
 }
 
 #[test]
