@@ -1,6 +1,9 @@
 #!/usr/bin/env bash
 # setup.sh   Installs what the build needs: the pinned Rust toolchain and a C++20 compiler. Uses apt if that is permitted; otherwise one
 # sentence says what to install.
+#
+# CI builds with GCC 16, but any compiler for RocksDB's C++20 is accepted: `make run` must work with the g++ that apt installs on a fresh
+# Debian or Ubuntu, and with Apple's clang.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/apt.sh

@@ -26,7 +26,7 @@ jobs:
       # Tests mount file systems and create network namespaces.
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           # A test installs the Python package from a clone of this checkout.
@@ -34,7 +34,7 @@ jobs:
       - uses: ./.github/actions/prepare
       - run: .ci/run
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: test-logs
           path: target/test-logs
@@ -45,19 +45,23 @@ jobs:
     timeout-minutes: 45
     container: rust:1.100-bookworm
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+      - uses: ./.github/actions/gcc
       - run: make check-platforms
 
   advisories:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: make advisories

@@ -21,15 +21,15 @@ jobs:
       # Tests mount file systems and create network namespaces. Kubernetes needs cgroups outside the container's own.
       options: --privileged --init --cgroupns=host
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-          # The last release is built from the history.
+          # The previous main is built from the history.
           fetch-depth: 0
       - uses: ./.github/actions/prepare
       - run: make ${{ matrix.target }} ${{ matrix.target == 'lifetime' && 'MINUTES=120 JOBS=2' || '' }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: test-logs-${{ matrix.target }}
           path: target/test-logs

@@ -20,7 +20,7 @@ jobs:
       id-token: write
       packages: read
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: ./.github/actions/toolchains
@@ -54,15 +54,18 @@ jobs:
       # The oldest release that klamm runs on.
       MACOSX_DEPLOYMENT_TARGET: "11.0"
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           # A test installs the Python package from a clone of this checkout.
           fetch-depth: 0
       - run: git config --global --add safe.directory '*'
       - uses: ./.github/actions/toolchains
+      # The program for ARM is compiled by Debian's cross compiler, which comes with the static C library for ARM. macOS has clang.
+      - if: matrix.target == 'x86_64-unknown-linux-gnu'
+        uses: ./.github/actions/gcc
       - run: scripts/release.sh build
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.target }}
           path: dist/release/
@@ -76,10 +79,10 @@ jobs:
     runs-on: ubuntu-24.04-arm
     timeout-minutes: 15
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: aarch64-unknown-linux-gnu
       - run: chmod +x klamm-linux-aarch64 && scripts/smoke.sh ./klamm-linux-aarch64
@@ -98,9 +101,9 @@ jobs:
     env:
       GH_TOKEN: ${{ github.token }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/toolchains
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           path: dist/release
           merge-multiple: true

@@ -6,11 +6,12 @@ runs:
     - run: git config --global --add safe.directory '*'
       shell: bash
     - uses: ./.github/actions/toolchains
-    - uses: actions/cache@v4
+    - uses: ./.github/actions/gcc
+    - uses: actions/cache@v6
       with:
         path: |
           ~/.cache/klamm
           ~/.m2/repository
           /usr/local/cargo/registry
-        key: klamm-${{ github.job }}-${{ hashFiles('Cargo.*', 'rust-toolchain.toml', 'scripts/rocksdb*', 'integration/clients/**', 'integration/frameworks/**') }}
+        key: klamm-${{ github.job }}-${{ hashFiles('Cargo.*', 'rust-toolchain.toml', 'scripts/rocksdb*', '.github/actions/gcc/*', 'integration/clients/**', 'integration/frameworks/**') }}
         restore-keys: klamm-

@@ -3,14 +3,14 @@ description: Installs the versions of Node.js, Go, Java, Maven and Python that t
 runs:
   using: composite
   steps:
-    - uses: actions/setup-node@v4
+    - uses: actions/setup-node@v7
       with:
         node-version: 26
-    - uses: actions/setup-go@v5
+    - uses: actions/setup-go@v7
       with:
         go-version: "1.27"
         cache: false
-    - uses: actions/setup-java@v4
+    - uses: actions/setup-java@v6
       with:
         distribution: temurin
         java-version: 25
@@ -19,7 +19,7 @@ runs:
         curl -fsSL "https://repo.maven.apache.org/maven2/org/apache/maven/apache-maven/${maven##*-}/$maven-bin.tar.gz" | tar -xzf - -C "$RUNNER_TEMP"
         echo "$RUNNER_TEMP/$maven/bin" >>"$GITHUB_PATH"
       shell: bash
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
     # The builds of setup-python need the runner's glibc, which a container may lack. The environment's other programs stay off the PATH.
