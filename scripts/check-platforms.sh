@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/apt.sh
 
-ZIG=(ziglang==0.17.1 cargo-zigbuild==0.24.1)
+ZIG=(ziglang==0.17.1 cargo-zigbuild==0.25.1)
 MACOS=aarch64-apple-darwin
 CACHE="${KLAMM_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/klamm}"
 # Not the directory of native builds, which the other environment would invalidate.

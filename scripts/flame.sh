@@ -17,7 +17,7 @@ workload="${1:?flame.sh WORKLOAD [SECONDS]}"
 seconds="${2:-10}"
 target="${FLAME_TARGET:-target}"
 cache="${KLAMM_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/klamm}"
-inferno_version=0.12.4
+inferno_version=0.12.8
 # Samples per second and running thread. Low, as each sample includes a copy of the stack.
 frequency=499
 stack_bytes=16384

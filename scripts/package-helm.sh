@@ -31,7 +31,7 @@ test_package() {
   need ip iproute2
   helm lint --strict --quiet "$DIST/klamm-chart-$VERSION.tgz"
   local operator
-  operator="$(cd "$WORK" && go mod download -json github.com/prometheus-operator/prometheus-operator@v0.80.1 | sed -n 's/^.*"Dir": "\(.*\)".*$/\1/p')"
+  operator="$(cd "$WORK" && go mod download -json github.com/prometheus-operator/prometheus-operator@v0.96.0 | sed -n 's/^.*"Dir": "\(.*\)".*$/\1/p')"
   SERVICE_MONITOR_CRD="$operator/example/prometheus-operator-crd/monitoring.coreos.com_servicemonitors.yaml" KLAMM_BIN="$PROGRAM" \
     integration/release/run test_chart_upgrades.py test_chart_pods.py
 }

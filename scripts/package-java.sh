@@ -7,7 +7,7 @@
 need_toolchains java
 maven() { mvn --batch-mode --quiet --no-transfer-progress "$@"; }
 
-BOOT_VERSIONS="${BOOT_VERSIONS:-3.3.13 3.4.13 3.5.16 4.0.10 4.1.3 4.2.0}"
+BOOT_VERSIONS="${BOOT_VERSIONS:-3.3.13 3.4.13 3.5.16 4.0.11 4.1.4 4.2.1}"
 # A version of its own, so that a klamm in the user's repository stays as it is.
 TEST_VERSION="test-$$"
 

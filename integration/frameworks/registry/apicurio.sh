@@ -1,3 +1,3 @@
 # Sourced: which Apicurio Registry, and where it is kept.
-VERSION=3.0.9
+VERSION=3.3.3
 REGISTRY="$(cache "apicurio-$VERSION")"

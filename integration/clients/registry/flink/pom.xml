@@ -1,7 +1,8 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>klamm.clients</groupId><artifactId>flink-registry</artifactId><version>1</version><packaging>pom</packaging>
-  <!-- Confluent's Java serializers are not on Maven Central. Flink's Avro serde is, and it contains Confluent's registry client. -->
+  <!-- Confluent's Java serializers are not on Maven Central. Flink's Avro serde is, and it contains Confluent's registry client.
+       It has no release for a newer Flink. -->
   <dependencies>
     <dependency>
       <groupId>org.apache.flink</groupId><artifactId>flink-sql-avro-confluent-registry</artifactId><version>2.3.0</version>

@@ -5,7 +5,7 @@ go 1.27.0
 require (
 	github.com/twmb/avro v1.12.1
 	github.com/twmb/franz-go v1.22.6
-	github.com/twmb/franz-go/pkg/sr v1.9.0
+	github.com/twmb/franz-go/pkg/sr v1.10.1
 	google.golang.org/protobuf v1.36.12
 )
 
