@@ -124,7 +124,7 @@ impl Builder {
             return Err(warnings.join("; ").into());
         }
         for warning in &settings.warnings {
-            klamm_base::warn!("{warning}");
+            tracing::warn!("{warning}");
         }
 
         let settings = settings.for_broker(&BTreeMap::new(), LogLevels::default());

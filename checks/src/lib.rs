@@ -1,12 +1,9 @@
-//! Checks that read the repository's sources, and so need no RocksDB: its structure, style and public paths.
+//! Checks that read the repository's sources, and so need no RocksDB: its structure and style.
 //!
 //! The checks that need the command line are in `src/docs` of the root package, and use the helpers here.
 
 #[cfg(test)]
-mod exports;
-#[cfg(test)]
 mod manifests;
-pub mod promise;
 #[cfg(test)]
 mod style;
 #[cfg(test)]
@@ -15,7 +12,7 @@ mod tidy;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Variable that makes the tests write the generated tables and lists instead of comparing them.
+/// Variable that makes the tests write the generated tables instead of comparing them.
 pub const UPDATE: &str = "KLAMM_UPDATE_DOCS";
 
 /// Root directory of the repository.

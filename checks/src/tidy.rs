@@ -28,7 +28,7 @@ const DEPENDENCIES: [(&str, Layers); 2] = [
             ("components", &["api", "faults", "logging", "node", "telemetry"]),
         ],
     ),
-    ("src", &[("cli", &[]), ("docs", &["cli"]), ("embedded", &["cli"]), ("released", &[])]),
+    ("src", &[("cli", &[]), ("docs", &["cli"]), ("embedded", &["cli"])]),
 ];
 
 /// Crates of commands and other code outside the request path. They may be compiled without optimization, and a crate
@@ -181,31 +181,6 @@ fn the_request_path_depends_on_no_command_crate() {
     assert!(used.contains("schema-avro"), "indirect dependencies are missing from {used:?}");
     let commands: Vec<_> = COMMAND_CRATES.iter().filter(|name| used.contains(**name)).collect();
     assert!(commands.is_empty(), "klamm-server depends on {commands:?}: connect them in klamm-broker");
-}
-
-/// Users configure and search for logger names, so these outlast moves of their modules.
-#[test]
-fn moved_modules_keep_their_logger_names() {
-    let of_api = "access auto_create broker_heartbeat end_offsets markers \
-                  producer_ids streams_topics verification";
-    let of_broker =
-        "authorizer controllers dead_letters grants groups join lifecycle protection quotas security";
-    let mut loggers = BTreeSet::new();
-    for path in sources(&root().join("crates/server/src/node")) {
-        let inside = path.strip_prefix(root().join("crates/server/src")).expect("a file of this package");
-        let module = inside.with_extension("").to_string_lossy().replace('/', "::");
-        let target =
-            klamm_base::log::LoggerName::of(&format!("klamm_server::{}", module.trim_end_matches("::mod")));
-        loggers.insert(target.as_str().to_owned());
-    }
-    for (parent, names) in [("api", of_api), ("broker", of_broker), ("net", "connection")] {
-        for logger in names.split(' ').map(|name| format!("klamm::{parent}::{name}")) {
-            assert!(
-                loggers.contains(&logger),
-                "{logger} is gone: update the table in crates/base/src/log.rs"
-            );
-        }
-    }
 }
 
 #[test]

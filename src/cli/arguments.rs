@@ -57,8 +57,6 @@ Configuration:
     long_about = LONG_ABOUT,
     after_long_help = EXAMPLES
 )]
-// The released `Options` has this id where a program flattens it into its own parser.
-#[group(id = "Options")]
 pub(crate) struct Arguments {
     /// Without one, klamm serves
     #[command(subcommand)]
@@ -131,7 +129,7 @@ pub(crate) struct Arguments {
 impl Arguments {
     /// True if the configuration is read and checked as for the start of a broker.
     pub(super) fn is_for_broker(&self) -> bool {
-        matches!(self.command, None | Some(CliCommand::Import(_)))
+        matches!(self.command, None | Some(CliCommand::Import { .. }))
     }
 
     /// True if the options about listeners, users and ACLs apply.
@@ -182,9 +180,17 @@ pub(crate) enum CliCommand {
     Cluster(ClusterOptions),
     /// Create test clusters, inject faults and inspect state on a broker started with --lab
     Lab(LabOptions),
-    /// `klamm import` with its directories. The `import` module defines it, as the released parser must reject it.
-    #[command(skip)]
-    Import(Vec<PathBuf>),
+    /// Copy a stopped Apache Kafka node into the data directory
+    ///
+    /// Imports records, committed offsets, transactions, configurations, ACLs and users from the directories of a
+    /// KRaft node, which keeps its cluster id and node id. Kafka's files are not changed: if they are in the data
+    /// directory, klamm's go into a subdirectory. Run an interrupted import again to continue it. With
+    /// KLAMM_IMPORT=true or KLAMM_IMPORT=DIR,DIR the broker imports before its first start.
+    Import {
+        /// All of the node's log.dirs, and its metadata.log.dir [default: those of the configuration]
+        #[arg(value_name = "DIR", value_delimiter = ',')]
+        directories: Vec<PathBuf>,
+    },
 }
 
 /// Options for formatting a directory (`kafka-storage.sh format`).

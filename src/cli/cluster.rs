@@ -256,7 +256,7 @@ fn add_default_admin_ports(
                 port
             }
             _ => {
-                klamm_base::warn!(
+                tracing::warn!(
                     "port {port} is in use, so node {id} serves HTTP on a free port: set --admin-listen for stable ones"
                 );
                 0
@@ -533,7 +533,7 @@ impl Nodes {
             let again =
                 node_commands.iter().find(|plan| plan.id == id).map(NodeCommand::line).unwrap_or_default();
             let status = status?;
-            klamm_base::error!(start_again = %again, "node {id} exited: {status}");
+            tracing::error!(start_again = %again, "node {id} exited: {status}");
         }
         Err(ClusterError::AllExited)
     }

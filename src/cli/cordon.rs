@@ -35,7 +35,7 @@ pub(super) fn remove_partial(
 mod tests {
     use clap::Parser as _;
 
-    use crate::cli::{Environment, Options};
+    use crate::cli::{Arguments, Environment};
 
     #[test]
     fn every_list_starts_and_only_one_of_all_directories_cordons() {
@@ -54,7 +54,7 @@ mod tests {
             let (directories, cordoned) =
                 (format!("log.dirs={directories}"), format!("cordoned.log.dirs={cordoned}"));
             let arguments = ["klamm", "--override", &directories, "--override", &cordoned];
-            let options = Options::try_parse_from(arguments.iter().chain(more)).unwrap();
+            let options = Arguments::try_parse_from(arguments.iter().chain(more)).unwrap();
             let settings = options.settings(&Environment::default()).unwrap();
             let warns =
                 settings.warnings.iter().any(|text| text.starts_with("cordoned.log.dirs has no effect"));

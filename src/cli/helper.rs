@@ -1,6 +1,6 @@
 //! What the test helpers of all languages need from their broker, so that none of them has rules of its own.
 //!
-//! They ask for it with a variable, which an older klamm ignores.
+//! They ask for it with a variable.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::PathBuf;
 
-use clap::{Arg, ArgMatches, value_parser};
 use tokio_util::sync::CancellationToken;
 
 use super::{Environment, Settings};
@@ -13,29 +12,6 @@ use klamm_config::cluster::Controllers;
 use klamm_import::startup::{self, ImportRequest, VARIABLE};
 use klamm_import::{ImportError, Imported, first_start};
 use klamm_server::node::cluster::own_address::is_loopback;
-
-pub(super) const COMMAND: &str = "import";
-const DIRECTORIES: &str = "directories";
-
-/// Definition of the subcommand.
-pub(super) fn command() -> clap::Command {
-    let about = "Copy a stopped Apache Kafka node into the data directory";
-    let details = "Imports records, committed offsets, transactions, configurations, ACLs and users from the \
-        directories of a KRaft node, which keeps its cluster id and node id. Kafka's files are not changed: if they \
-        are in the data directory, klamm's go into a subdirectory. Run an interrupted import again to continue it. \
-        With KLAMM_IMPORT=true or KLAMM_IMPORT=DIR,DIR the broker imports before its first start.";
-    let directories =
-        Arg::new(DIRECTORIES).value_name("DIR").num_args(1..).value_parser(value_parser!(PathBuf));
-    let help = "All of the node's log.dirs, and its metadata.log.dir [default: those of the configuration]";
-    let command = clap::Command::new(COMMAND).about(about).long_about(format!("{about}\n\n{details}"));
-    command.arg(directories.value_delimiter(',').help(help))
-}
-
-/// Arguments of `klamm import`; `None` for another command.
-pub(super) fn arguments(matches: &ArgMatches) -> Option<Vec<PathBuf>> {
-    let given = matches.subcommand_matches(COMMAND)?.get_many::<PathBuf>(DIRECTORIES);
-    Some(given.into_iter().flatten().cloned().collect())
-}
 
 /// Directories that Apache Kafka would use with a configuration. [`Settings`] have only the first one.
 #[derive(Clone, Debug)]
@@ -103,7 +79,7 @@ impl KafkaDirectories {
             return Err(format!("{VARIABLE} needs a data directory: remove it, or --ephemeral").into());
         }
         if !settings.ephemeral {
-            let may_create = settings.broker.is_enabled(startup::AUTO_CREATE);
+            let may_create = settings.broker.klamm_cluster_auto_create;
             match startup::prepare(&settings.data_dir, &self.0, &request, may_create, &mut || {
                 stopping.is_cancelled()
             }) {
@@ -123,7 +99,7 @@ impl Settings {
         }
         let is_local = self.listeners.iter().all(|listener| is_loopback(&listener.host));
         for warning in first_start::check(&self.data_dir, &self.broker, is_local, Clock::system().now_ms())? {
-            klamm_base::warn!("{warning}");
+            tracing::warn!("{warning}");
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, ArgMatches, CommandFactory as _, FromArgMatches as _};
 
-use super::{Arguments, CliCommand, Environment, NodeOptions, commands, import};
+use super::{Arguments, CliCommand, Environment, NodeOptions, commands};
 
 /// Options that may also follow `cluster`. They are not global: clap would drop the values before a subcommand if
 /// there are some after it.
@@ -38,7 +38,6 @@ pub(crate) struct CommandLine {
 pub(crate) fn command() -> clap::Command {
     let command = Arguments::command()
         .help_template(format!("{{about}}\n\n{}\nOptions:\n{{options}}{{after-help}}", commands::overview()))
-        .subcommand(import::command())
         .args(NodeOptions::definitions());
     let of_nodes = command.get_arguments().filter(|argument| OF_NODES.contains(&argument.get_id().as_str()));
     let of_nodes: Vec<Arg> = of_nodes.cloned().collect();
@@ -60,7 +59,6 @@ impl CommandLine {
             .map_err(|error| commands::with_hint(without_password(error, arguments), arguments))?;
 
         let mut options = Arguments::from_arg_matches(&matches)?;
-        options.command = options.command.or_else(|| import::arguments(&matches).map(CliCommand::Import));
         options.node = NodeOptions::from_matches(&matches);
 
         if let Some(cluster_matches) = matches.subcommand_matches("cluster") {

@@ -35,7 +35,6 @@ pub(super) fn check_abandoned(values: &BTreeMap<String, String>, data: &Path) ->
 
 /// Copies the node's ids to `metadata.log.dir`, where Kafka's `add-controller` reads them. Only formatting creates the copy, and
 /// a start updates it, as the disk may be new.
-#[doc(hidden)]
 pub fn publish_identity(config: &BrokerConfig, data: &Path, creates: bool) {
     let Some(directory) = config.layers.get(KEY).filter(|path| !path.is_empty()).map(Path::new) else {
         return;
@@ -54,6 +53,6 @@ pub fn publish_identity(config: &BrokerConfig, data: &Path, creates: bool) {
         Ok(())
     };
     if let Err(error) = write() {
-        klamm_base::warn!(%error, "cannot write meta.properties to metadata.log.dir, which add-controller reads");
+        tracing::warn!(%error, "cannot write meta.properties to metadata.log.dir, which add-controller reads");
     }
 }

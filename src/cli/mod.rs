@@ -20,7 +20,7 @@ use klamm_security::acl::AclParts;
 mod arguments;
 mod clients;
 mod cluster;
-pub mod commands;
+pub(crate) mod commands;
 mod console;
 mod cordon;
 mod environment;
@@ -36,7 +36,6 @@ mod metadata_dir;
 mod node_options;
 mod protocols;
 mod registry;
-mod released;
 mod restore;
 mod run;
 mod secrets;
@@ -49,26 +48,23 @@ mod users;
 mod warnings;
 
 pub(crate) use arguments::{Arguments, CliCommand};
-pub use arguments::{ClusterOptions, FormatOptions, LogFormat};
-pub use clients::ClientSettings;
-pub use cluster::ClusterError;
-pub use environment::Environment;
-pub use format::Formatting;
-pub use import::KafkaDirectories;
+use arguments::{ClusterOptions, FormatOptions, LogFormat};
+use clients::ClientSettings;
+pub(crate) use environment::Environment;
+use format::Formatting;
+use import::KafkaDirectories;
 pub(crate) use invocation::CommandLine;
 #[cfg(test)]
 pub(crate) use invocation::command;
-pub use klamm_broker::bootstrap_address;
-pub use klamm_config::seed_topic::{ReplicationFactors, SeedTopic};
-pub use lab::LabOptions;
-#[doc(hidden)]
-pub use metadata_dir::publish_identity;
+use klamm_broker::bootstrap_address;
+use klamm_config::seed_topic::{ReplicationFactors, SeedTopic};
+use lab::LabOptions;
+use metadata_dir::publish_identity;
 use node_options::NodeOptions;
-pub use released::{Command, Invocation, Options};
 pub use run::main;
-pub use security::denied;
+use security::denied;
 use sources::Sources;
-pub use users::User;
+use users::User;
 
 /// Variables of which the first one that is set applies.
 const TOPICS_VARIABLES: [&str; 3] = ["KLAMM_TOPICS", "TOPICS", "KAFKA_CREATE_TOPICS"];
@@ -76,7 +72,7 @@ const CLUSTER_ID_VARIABLES: [&str; 3] = ["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFK
 
 /// Settings of a broker, from all sources.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub(crate) struct Settings {
     pub broker: BrokerConfig,
     /// Data directory or, with `ephemeral`, the parent of a temporary one.
     pub data_dir: PathBuf,

@@ -29,7 +29,7 @@ const TASKS_PER_POLL: u32 = 1024;
 const AFTER_IMPORT: &str = "Start klamm with Kafka's server.properties: its settings, such as retention and the \
                             authorizer, are not in the directories.";
 
-/// Runs the process's command line, and exits. It is public only for `main.rs`, and is not part of the released API.
+/// Runs the process's command line, and exits. It is public only for `main.rs`.
 pub fn main(commit: Option<&str>) -> ! {
     let mut arguments: Vec<_> = std::env::args_os().collect();
     // `klamm storage format` is `klamm format`.
@@ -78,7 +78,7 @@ fn run_command(line: CommandLine) -> Result<(), Box<dyn Error>> {
         Some(CliCommand::ExportMetadata { to }) => export_metadata(&settings, to),
         Some(CliCommand::Format(format_options)) => format(&settings, format_options),
         Some(CliCommand::Recover { accept_data_loss }) => recover(&settings, *accept_data_loss),
-        Some(CliCommand::Import(paths)) => {
+        Some(CliCommand::Import { directories: paths }) => {
             descriptors::raise_limit();
             let imported = directories.import(paths, &settings, &signals::stop_requests()?)?;
             output::stdout().say(&format!("{imported}\n{AFTER_IMPORT}"));

@@ -65,8 +65,6 @@ pub(super) fn serve(
     settings.check_imported_settings()?;
 
     let data_dir = (!settings.ephemeral).then(|| settings.data_dir.clone());
-    let is_registry_implied =
-        offers_registry && !options.node.has_schema_registry_on_demand(environment, false);
     let clients = settings.clients.take();
     let listeners = settings.listeners.clone();
     let has_lab = settings.lab;
@@ -93,11 +91,7 @@ pub(super) fn serve(
 
             // Whoever waits for the ready line then finds the startup's log complete.
             output::flush();
-            let mut ready_line = if is_registry_implied {
-                broker.ready_line_with_implied_registry()
-            } else {
-                broker.ready_line()
-            };
+            let mut ready_line = broker.ready_line();
             if is_test_helper {
                 let local = broker.kafka_addr();
                 ready_line =

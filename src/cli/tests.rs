@@ -9,7 +9,7 @@ type Pairs<'a> = &'a [(&'a str, &'a str)];
 
 fn settings_with(arguments: &[&str], environment: &[(&str, &str)]) -> Result<Settings, String> {
     let options =
-        Options::try_parse_from(["klamm"].iter().chain(arguments)).map_err(|error| error.to_string())?;
+        Arguments::try_parse_from(["klamm"].iter().chain(arguments)).map_err(|error| error.to_string())?;
     let environment = [("HOME", "/home/me")].iter().chain(environment).copied().collect();
     let options = options.with_environment(&environment).map_err(|error| error.0)?;
     options.settings(&environment).map_err(|error| error.0)
@@ -32,8 +32,8 @@ fn with_file(text: &str) -> Result<Settings, String> {
 
 #[test]
 fn the_command_line_definition_is_valid() {
-    Options::command().debug_assert();
-    let help = Options::command().render_long_help().to_string();
+    Arguments::command().debug_assert();
+    let help = Arguments::command().render_long_help().to_string();
     for word in ["--data-dir", "--ephemeral", "server.properties", "~/.local/share/klamm", "Examples:"] {
         assert!(help.contains(word), "{word}");
     }
@@ -108,7 +108,8 @@ fn the_data_directory_comes_from_the_first_source_that_sets_it() {
     }
     let several = with_file("log.dirs=/a,/b").unwrap();
     assert_eq!(several.warnings, ["log.dirs names several directories; klamm uses only the first, /a"]);
-    let homeless = Options::try_parse_from(["klamm"]).unwrap().settings(&Environment::default()).unwrap_err();
+    let homeless =
+        Arguments::try_parse_from(["klamm"]).unwrap().settings(&Environment::default()).unwrap_err();
     assert!(homeless.0.contains("--data-dir"), "{homeless}");
 }
 
@@ -274,8 +275,8 @@ fn join_sets_the_bootstrap_servers() {
 }
 
 fn formatting(arguments: &[&str]) -> Result<Formatting, String> {
-    let options = Options::try_parse_from(["klamm"].iter().chain(arguments)).unwrap();
-    let Some(Command::Format(how)) = &options.command else { panic!("not a format") };
+    let options = Arguments::try_parse_from(["klamm"].iter().chain(arguments)).unwrap();
+    let Some(CliCommand::Format(how)) = &options.command else { panic!("not a format") };
     let environment = Environment::from_iter([("HOME", "/home/me")]);
     options.settings(&environment).unwrap().formatting(how).map_err(|error| error.0)
 }
@@ -420,9 +421,9 @@ fn in_a_cluster_a_topic_gets_the_replicas_that_it_asks_for() {
             ("KAFKA_CREATE_TOPICS", "a:5:3:compact,b:5:1,c:1:3"),
             ("KAFKA_CONTROLLER_QUORUM_VOTERS", voters),
         ];
-        let options = Options::try_parse_from(["klamm", "--ephemeral", "--topic", "c"]).unwrap();
-        let (settings, _, factors) =
-            options.settings_and_directories(&variables.into_iter().collect()).unwrap();
+        let options = Arguments::try_parse_from(["klamm", "--ephemeral", "--topic", "c"]).unwrap();
+        let ResolvedSettings { settings, factors, .. } =
+            options.resolve(&variables.into_iter().collect()).unwrap();
         (factors, settings.warnings.concat())
     };
     assert_eq!(factors("1@a:9092,2@b:9092"), ([("a".to_owned(), 3)].into(), String::new()));

@@ -3,7 +3,6 @@
 
 mod commands;
 mod parity;
-mod promise;
 
 use std::fs;
 use std::path::PathBuf;
