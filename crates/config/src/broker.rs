@@ -247,38 +247,37 @@ config_keys! {
     "share.coordinator.state.topic.compression.codec" share_coordinator_state_topic_compression_codec: i32 = "0", ReadOnly, Between(0, 4), "Compression of __share_group_state: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd.";
     "share.coordinator.load.buffer.size" share_coordinator_load_buffer_size: i32 = "5242880", ReadOnly, AtLeast(1), "Bytes of __share_group_state that are read at a time when a broker loads a partition of it.";
 
-    without fields:
-    "cordoned.log.dirs": Vec<String> = "", PerBroker, Distinct, "`*` or the data directory: new partitions are not placed on this broker, for instance before it is removed.";
-    "replica.high.watermark.checkpoint.interval.ms": i64 = "5000", ReadOnly, Any, "Maximum time in milliseconds until a changed high watermark of a replicated partition is stored. Below 1, only appends and a graceful shutdown store it.";
-    "klamm.backup.allow.anonymous": bool = "false", ReadOnly, Any, "Lets unauthenticated clients on other machines run `klamm backup` on a node without an authorizer. A backup can contain deleted records and passwords.";
-    "klamm.cluster.auto.create": bool = "true", ReadOnly, Any, "Lets a node with an empty data directory found a cluster. Set it to false in production, so that a missing volume does not become an empty cluster.";
-    "klamm.kafka.version": Option<String> = null, ReadOnly, Checked(crate::kafka_version::check, "3.9, or 4.0 to 4.4"), "Offers clients only the APIs, versions and features of this release of Apache Kafka, as `--kafka-version` does.";
-    "klamm.replication.auto": bool = "false", ClusterWide, Any, "Gives a new topic one replica per broker, up to three, unless default.replication.factor is set. `--join` enables it. A node that starts with true stores that for the cluster, unless it has a value.";
-    "klamm.http.trust.loopback": bool = "true", ReadOnly, Any, "Lets clients on the node's machine use the HTTP port without a login. Set it to false in production, and behind any proxy or tunnel.";
-    "klamm.remote.url": Option<String> = null, ReadOnly, Any, "Location of tiered storage, as `--remote` sets it: s3://BUCKET/PREFIX, az://CONTAINER/PREFIX, gs://BUCKET/PREFIX or a directory.";
-    "klamm.remote.instance.credentials": bool = "false", ReadOnly, Any, "Lets tiered storage get credentials from the cloud's instance metadata service.";
-    "klamm.log.preserve.ms": i64 = "259200000", ClusterWide, Between(0, 518_400_000), "Time in milliseconds for which stray logs and copies of truncated records are kept, and in a cluster with backups also deleted segments in tiered storage.";
-    "klamm.retention.hold.topics": Vec<String> = "", ClusterWide, Any, "Topics whose records, tombstones and committed offsets do not expire, or `*` for all. `klamm restore` lists the topics that it restores.";
-    "klamm.log.scrub.interval.ms": i64 = "86400000", ReadOnly, AtLeast(0), "Pause in milliseconds between two background passes that verify the checksums of all records; 0 disables them.";
-    "klamm.log.write.buffer.bytes": Option<i64> = null, ReadOnly, Between(50_331_648, 2_147_483_648), "Memory that writes to a disk may take while they await a flush, in steps of 16 MiB. The default is an eighth of the memory of the container or machine, between 48 and 128 MiB.";
-    "klamm.remote.snapshot.interval.ms": i64 = "60000", ReadOnly, AtLeast(0), "Interval in milliseconds in which topics, configurations, committed offsets and schemas are saved to tiered storage for `klamm restore --remote`; 0 disables it.";
-    "remote.log.storage.system.enable": bool = "false", ReadOnly, Any, "Enables tiered storage; `--remote` implies it.";
-    "remote.log.storage.manager.class.name": Option<String> = null, ReadOnly, Any, "Plugin whose layout and keys klamm uses instead of `--remote`: Aiven's RemoteStorageManager, or Kafka's LocalTieredStorage.";
-    "remote.log.storage.manager.impl.prefix": Option<String> = "rsm.config.", ReadOnly, Any, "Prefix of that plugin's keys.";
-    "remote.log.metadata.manager.class.name": Option<String> = "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager", ReadOnly, Any, "Store of the remote segments' metadata; klamm has only the default.";
-    "remote.log.metadata.manager.impl.prefix": Option<String> = "rlmm.config.", ReadOnly, Any, "Prefix of the keys for the topic __remote_log_metadata.";
-    "remote.log.manager.task.interval.ms": i64 = "30000", ReadOnly, AtLeast(1), "Interval in milliseconds in which segments are copied to tiered storage, and the retention of tiered topics is applied.";
-    "remote.log.manager.copy.max.bytes.per.second": i64 = "9223372036854775807", ClusterWide, AtLeast(1), "Limit of a broker's uploads to tiered storage.";
-    "remote.log.manager.copy.quota.window.num": i32 = "11", ReadOnly, AtLeast(1), "Number of windows over which the upload rate is measured.";
-    "remote.log.manager.copy.quota.window.size.seconds": i32 = "1", ReadOnly, AtLeast(1), "Length of each of those windows.";
-    "remote.log.manager.fetch.max.bytes.per.second": i64 = "9223372036854775807", ClusterWide, AtLeast(1), "Limit of a broker's downloads from tiered storage; above it, fetches get no remote records.";
-    "remote.log.manager.fetch.quota.window.num": i32 = "11", ReadOnly, AtLeast(1), "Number of windows over which the download rate is measured.";
-    "remote.log.manager.fetch.quota.window.size.seconds": i32 = "1", ReadOnly, AtLeast(1), "Length of each of those windows.";
-    "remote.fetch.max.wait.ms": i32 = "500", ClusterWide, AtLeast(1), "Time in milliseconds for which a fetch waits for records from tiered storage, even if it asks for less. The download continues afterwards.";
-    "remote.list.offsets.request.timeout.ms": i64 = "30000", ClusterWide, AtLeast(1), "Time limit in milliseconds for a search by timestamp in tiered storage, unless the request has its own.";
-    "follower.fetch.last.tiered.offset.enable": bool = "false", ClusterWide, Any, "Lets an empty follower start after the last segment in tiered storage, instead of at the leader's first local record.";
-    "log.remote.copy.lag.bytes": i64 = "-1", ClusterWide, AtLeast(-1), "Default of remote.copy.lag.bytes.";
-    "log.remote.copy.lag.ms": i64 = "0", ClusterWide, AtLeast(-1), "Default of remote.copy.lag.ms.";
+    "cordoned.log.dirs" cordoned_log_dirs: Vec<String> = "", PerBroker, Distinct, "`*` or the data directory: new partitions are not placed on this broker, for instance before it is removed.";
+    "replica.high.watermark.checkpoint.interval.ms" replica_high_watermark_checkpoint_interval_ms: i64 = "5000", ReadOnly, Any, "Maximum time in milliseconds until a changed high watermark of a replicated partition is stored. Below 1, only appends and a graceful shutdown store it.";
+    "klamm.backup.allow.anonymous" klamm_backup_allow_anonymous: bool = "false", ReadOnly, Any, "Lets unauthenticated clients on other machines run `klamm backup` on a node without an authorizer. A backup can contain deleted records and passwords.";
+    "klamm.cluster.auto.create" klamm_cluster_auto_create: bool = "true", ReadOnly, Any, "Lets a node with an empty data directory found a cluster. Set it to false in production, so that a missing volume does not become an empty cluster.";
+    "klamm.kafka.version" klamm_kafka_version: Option<String> = null, ReadOnly, Checked(crate::kafka_version::check, "3.9, or 4.0 to 4.4"), "Offers clients only the APIs, versions and features of this release of Apache Kafka, as `--kafka-version` does.";
+    "klamm.replication.auto" klamm_replication_auto: bool = "false", ClusterWide, Any, "Gives a new topic one replica per broker, up to three, unless default.replication.factor is set. `--join` enables it. A node that starts with true stores that for the cluster, unless it has a value.";
+    "klamm.http.trust.loopback" klamm_http_trust_loopback: bool = "true", ReadOnly, Any, "Lets clients on the node's machine use the HTTP port without a login. Set it to false in production, and behind any proxy or tunnel.";
+    "klamm.remote.url" klamm_remote_url: Option<String> = null, ReadOnly, Any, "Location of tiered storage, as `--remote` sets it: s3://BUCKET/PREFIX, az://CONTAINER/PREFIX, gs://BUCKET/PREFIX or a directory.";
+    "klamm.remote.instance.credentials" klamm_remote_instance_credentials: bool = "false", ReadOnly, Any, "Lets tiered storage get credentials from the cloud's instance metadata service.";
+    "klamm.log.preserve.ms" klamm_log_preserve_ms: i64 = "259200000", ClusterWide, Between(0, 518_400_000), "Time in milliseconds for which stray logs and copies of truncated records are kept, and in a cluster with backups also deleted segments in tiered storage.";
+    "klamm.retention.hold.topics" klamm_retention_hold_topics: Vec<String> = "", ClusterWide, Any, "Topics whose records, tombstones and committed offsets do not expire, or `*` for all. `klamm restore` lists the topics that it restores.";
+    "klamm.log.scrub.interval.ms" klamm_log_scrub_interval_ms: i64 = "86400000", ReadOnly, AtLeast(0), "Pause in milliseconds between two background passes that verify the checksums of all records; 0 disables them.";
+    "klamm.log.write.buffer.bytes" klamm_log_write_buffer_bytes: Option<i64> = null, ReadOnly, Between(50_331_648, 2_147_483_648), "Memory that writes to a disk may take while they await a flush, in steps of 16 MiB. The default is an eighth of the memory of the container or machine, between 48 and 128 MiB.";
+    "klamm.remote.snapshot.interval.ms" klamm_remote_snapshot_interval_ms: i64 = "60000", ReadOnly, AtLeast(0), "Interval in milliseconds in which topics, configurations, committed offsets and schemas are saved to tiered storage for `klamm restore --remote`; 0 disables it.";
+    "remote.log.storage.system.enable" remote_log_storage_system_enable: bool = "false", ReadOnly, Any, "Enables tiered storage; `--remote` implies it.";
+    "remote.log.storage.manager.class.name" remote_log_storage_manager_class_name: Option<String> = null, ReadOnly, Any, "Plugin whose layout and keys klamm uses instead of `--remote`: Aiven's RemoteStorageManager, or Kafka's LocalTieredStorage.";
+    "remote.log.storage.manager.impl.prefix" remote_log_storage_manager_impl_prefix: Option<String> = "rsm.config.", ReadOnly, Any, "Prefix of that plugin's keys.";
+    "remote.log.metadata.manager.class.name" remote_log_metadata_manager_class_name: Option<String> = "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager", ReadOnly, Any, "Store of the remote segments' metadata; klamm has only the default.";
+    "remote.log.metadata.manager.impl.prefix" remote_log_metadata_manager_impl_prefix: Option<String> = "rlmm.config.", ReadOnly, Any, "Prefix of the keys for the topic __remote_log_metadata.";
+    "remote.log.manager.task.interval.ms" remote_log_manager_task_interval_ms: i64 = "30000", ReadOnly, AtLeast(1), "Interval in milliseconds in which segments are copied to tiered storage, and the retention of tiered topics is applied.";
+    "remote.log.manager.copy.max.bytes.per.second" remote_log_manager_copy_max_bytes_per_second: i64 = "9223372036854775807", ClusterWide, AtLeast(1), "Limit of a broker's uploads to tiered storage.";
+    "remote.log.manager.copy.quota.window.num" remote_log_manager_copy_quota_window_num: i32 = "11", ReadOnly, AtLeast(1), "Number of windows over which the upload rate is measured.";
+    "remote.log.manager.copy.quota.window.size.seconds" remote_log_manager_copy_quota_window_size_seconds: i32 = "1", ReadOnly, AtLeast(1), "Length of each of those windows.";
+    "remote.log.manager.fetch.max.bytes.per.second" remote_log_manager_fetch_max_bytes_per_second: i64 = "9223372036854775807", ClusterWide, AtLeast(1), "Limit of a broker's downloads from tiered storage; above it, fetches get no remote records.";
+    "remote.log.manager.fetch.quota.window.num" remote_log_manager_fetch_quota_window_num: i32 = "11", ReadOnly, AtLeast(1), "Number of windows over which the download rate is measured.";
+    "remote.log.manager.fetch.quota.window.size.seconds" remote_log_manager_fetch_quota_window_size_seconds: i32 = "1", ReadOnly, AtLeast(1), "Length of each of those windows.";
+    "remote.fetch.max.wait.ms" remote_fetch_max_wait_ms: i32 = "500", ClusterWide, AtLeast(1), "Time in milliseconds for which a fetch waits for records from tiered storage, even if it asks for less. The download continues afterwards.";
+    "remote.list.offsets.request.timeout.ms" remote_list_offsets_request_timeout_ms: i64 = "30000", ClusterWide, AtLeast(1), "Time limit in milliseconds for a search by timestamp in tiered storage, unless the request has its own.";
+    "follower.fetch.last.tiered.offset.enable" follower_fetch_last_tiered_offset_enable: bool = "false", ClusterWide, Any, "Lets an empty follower start after the last segment in tiered storage, instead of at the leader's first local record.";
+    "log.remote.copy.lag.bytes" log_remote_copy_lag_bytes: i64 = "-1", ClusterWide, AtLeast(-1), "Default of remote.copy.lag.bytes.";
+    "log.remote.copy.lag.ms" log_remote_copy_lag_ms: i64 = "0", ClusterWide, AtLeast(-1), "Default of remote.copy.lag.ms.";
 }
 
 /// Values of `compression.type`.
@@ -520,7 +519,6 @@ impl BrokerConfig {
     }
 
     /// True if the file, the environment or the command line sets this default for topics, in any unit.
-    #[doc(hidden)]
     pub fn has_static_default(&self, name: &str) -> bool {
         let all = crate::topic::TOPIC_KEYS.iter().map(|key| crate::topic::broker_synonyms(key.name));
         let mut synonyms =
@@ -529,9 +527,8 @@ impl BrokerConfig {
     }
 
     /// Entries of `klamm.retention.hold.topics`.
-    #[doc(hidden)]
     pub fn held_topics(&self) -> impl Iterator<Item = &str> {
-        self.text(crate::dynamic::RETENTION_HOLD).into_iter().flat_map(|list| list.split(',')).map(str::trim)
+        self.klamm_retention_hold_topics.iter().map(String::as_str)
     }
 
     /// Static value of `min.insync.replicas`, if it is set.
@@ -568,13 +565,8 @@ impl BrokerConfig {
         }
     }
 
-    /// `replica.high.watermark.checkpoint.interval.ms`.
-    pub fn high_watermark_checkpoint_interval_ms(&self) -> i64 {
-        self.number("replica.high.watermark.checkpoint.interval.ms").unwrap_or_default()
-    }
-
-    /// Numeric value of a key; `None` for an unknown key.
-    pub fn number(&self, name: &str) -> Option<i64> {
+    /// Numeric value of a key, for checks that apply to a family of keys; `None` for an unknown key.
+    pub(crate) fn number(&self, name: &str) -> Option<i64> {
         let text = self.layers.get(name).or_else(|| declared_key(name)?.default)?;
         text.trim().parse().ok()
     }

@@ -80,7 +80,7 @@ impl BrokerConfig {
                 return Err(ConfigError(format!("Invalid {key} {text}")));
             }
         }
-        let delay = self.number("connection.failed.authentication.delay.ms").unwrap_or_default();
+        let delay = i64::from(self.security()?.connection_failed_authentication_delay_ms);
         let idle = self.connections_max_idle_ms;
         if (0..=delay).contains(&idle) {
             return Err(ConfigError(format!(
@@ -242,8 +242,7 @@ impl BrokerConfig {
 
     /// True if this broker takes no new partitions: all of its directories are cordoned.
     pub fn is_cordoned(&self) -> bool {
-        let text = self.layers.get("cordoned.log.dirs").unwrap_or_default();
-        let is_listed = |directory: &str| text.split(',').any(|item| item.trim() == directory);
+        let is_listed = |directory: &str| self.cordoned_log_dirs.iter().any(|item| item == directory);
         let own = self.log_dirs.as_ref().or(self.log_dir.as_ref());
         is_listed("*") || own.is_some_and(|own| own.iter().all(|directory| is_listed(directory)))
     }

@@ -456,11 +456,6 @@ macro_rules! config_keys {
             $valid:ident $(($($bound:expr),*))?, $documentation:literal
             $(differs $kafka:literal $why:literal)? $(idle $idle:expr)?;
         )*
-        // A released struct gets no new fields. These keys are read from its layers.
-        $(without fields: $(
-            $later:literal : $later_type:ty = $later_default:tt, $later_scope:ident,
-            $later_valid:ident $(($($later_bound:expr),*))?, $later_documentation:literal;
-        )*)?
     ) => {
         $(#[$meta])*
         #[derive(Clone, Debug, PartialEq)]
@@ -482,18 +477,7 @@ macro_rules! config_keys {
                 documentation: $documentation,
                 idle: config_keys!(@option $($idle)?),
             },
-        )* $($(
-            $crate::key::ConfigKey {
-                name: $later,
-                kind: <$later_type as $crate::key::FieldType>::KIND,
-                default: config_keys!(@default $later_default),
-                differs: None,
-                scope: $crate::key::UpdateMode::$later_scope,
-                valid: $crate::key::Valid::$later_valid $(($($later_bound),*))?,
-                documentation: $later_documentation,
-                idle: None,
-            },
-        )*)?];
+        )*];
 
         impl $struct {
             /// Reads all fields from the given values, with defaults for missing ones. Unknown names are ignored.

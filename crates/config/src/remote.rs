@@ -19,20 +19,19 @@ pub const LOCAL_TIERED_STORAGE: &str = "org.apache.kafka.server.log.remote.stora
 const AS_TOTAL: i64 = -2;
 
 impl BrokerConfig {
-    /// Returns the value of a key or its default, unless that is empty.
-    pub fn text(&self, name: &str) -> Option<&str> {
-        let text = self.layers.get(name).or_else(|| declared_key(name)?.default);
-        text.map(str::trim).filter(|text| !text.is_empty())
+    /// Location of tiered storage, as `--remote` sets it.
+    pub fn remote_url(&self) -> Option<&str> {
+        self.klamm_remote_url.as_deref().filter(|url| !url.is_empty())
     }
 
-    /// True if a boolean key is set or true by default.
-    pub fn is_enabled(&self, name: &str) -> bool {
-        self.text(name).is_some_and(is_true)
+    /// Class of the plugin whose layout and keys apply.
+    pub fn remote_plugin(&self) -> Option<&str> {
+        self.remote_log_storage_manager_class_name.as_deref().filter(|class| !class.is_empty())
     }
 
     /// True if the keys ask for tiered storage.
     pub fn wants_tiered_storage(&self) -> bool {
-        self.text(URL).is_some() || self.is_enabled(ENABLE)
+        self.remote_url().is_some() || self.remote_log_storage_system_enable
     }
 
     /// Checks that the keys name a tiered storage that klamm has. A node that is only a controller needs no location.
@@ -44,12 +43,14 @@ impl BrokerConfig {
         if !self.wants_tiered_storage() {
             return refuse("Start all nodes with --remote.");
         }
-        if declared_key(METADATA_PLUGIN).and_then(|key| key.default) != self.text(METADATA_PLUGIN) {
+        if declared_key(METADATA_PLUGIN).and_then(|key| key.default)
+            != self.remote_log_metadata_manager_class_name.as_deref()
+        {
             return refuse(
                 "klamm keeps the metadata of remote segments in a topic: remove remote.log.metadata.manager.class.name.",
             );
         }
-        match (self.text(URL), self.text(PLUGIN)) {
+        match (self.remote_url(), self.remote_plugin()) {
             (Some(_), None) | (None, Some(AIVEN | LOCAL_TIERED_STORAGE)) => Ok(()),
             (Some(_), Some(_)) => refuse("Set either --remote or remote.log.storage.manager.class.name."),
             (None, _) if !self.roles().broker => Ok(()),
@@ -62,16 +63,16 @@ impl BrokerConfig {
 
     /// Returns the keys of the storage plugin, without their prefix.
     pub fn remote_storage_keys(&self) -> BTreeMap<&str, &str> {
-        self.keys_after("remote.log.storage.manager.impl.prefix")
+        self.keys_after(self.remote_log_storage_manager_impl_prefix.as_deref())
     }
 
     /// Returns the keys for `__remote_log_metadata`, without their prefix.
     pub fn remote_metadata_keys(&self) -> BTreeMap<&str, &str> {
-        self.keys_after("remote.log.metadata.manager.impl.prefix")
+        self.keys_after(self.remote_log_metadata_manager_impl_prefix.as_deref())
     }
 
-    fn keys_after(&self, prefix_key: &str) -> BTreeMap<&str, &str> {
-        let Some(prefix) = self.text(prefix_key) else { return BTreeMap::new() };
+    fn keys_after(&self, prefix: Option<&str>) -> BTreeMap<&str, &str> {
+        let Some(prefix) = prefix.filter(|prefix| !prefix.is_empty()) else { return BTreeMap::new() };
         let keys = self.layers.statics.iter();
         keys.filter_map(|(name, value)| Some((name.strip_prefix(prefix)?, value.trim()))).collect()
     }

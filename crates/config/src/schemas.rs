@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::key::{ConfigError, ParsedConfigValue, find};
-use super::topic::TOPIC_KEYS;
+use super::topic::{TOPIC_KEYS, TopicConfig};
 
-const CONTEXT: &str = "confluent.schema.validation.context.name";
+const DEFAULT_STRATEGY: &str = "TopicNameStrategy";
 const STRATEGY_PACKAGE: &str = "io.confluent.kafka.serializers.subject.";
 pub(crate) const STRATEGIES: &str = "TopicNameStrategy, RecordNameStrategy or TopicRecordNameStrategy";
 
@@ -28,29 +28,36 @@ pub struct PartValidation {
 }
 
 impl SchemaValidation {
-    /// Reads the overrides of a topic; `None` if they turn no validation on.
-    pub fn of(overrides: &BTreeMap<String, String>) -> Option<Self> {
-        if !overrides.keys().any(|name| is_key(name)) {
+    /// Returns `None` if the topic has no validation.
+    pub fn of(config: &TopicConfig) -> Option<Self> {
+        let key = PartValidation::new(
+            config.confluent_key_schema_validation || config.redpanda_key_schema_id_validation,
+            config.klamm_key_schema_payload_validation,
+            [&config.confluent_key_subject_name_strategy, &config.redpanda_key_subject_name_strategy],
+        );
+        let value = PartValidation::new(
+            config.confluent_value_schema_validation || config.redpanda_value_schema_id_validation,
+            config.klamm_value_schema_payload_validation,
+            [&config.confluent_value_subject_name_strategy, &config.redpanda_value_subject_name_strategy],
+        );
+        if key.is_none() && value.is_none() {
             return None;
         }
 
-        let key = PartValidation::of(overrides, "key");
-        let value = PartValidation::of(overrides, "value");
-        let context = match overrides.get(CONTEXT).map_or("", |name| name.trim()) {
+        let context = match config.confluent_schema_validation_context_name.as_str() {
             "default" => ".".to_owned(),
             name => format!(".{}", name.strip_prefix('.').unwrap_or(name)),
         };
-        (key.is_some() || value.is_some()).then_some(Self { context, key, value })
+        Some(Self { context, key, value })
     }
 }
 
 impl PartValidation {
-    fn of(overrides: &BTreeMap<String, String>, part: &str) -> Option<Self> {
-        let is_on = |name: &String| overrides.get(name).is_some_and(|text| is_true(text));
-        let payload = is_on(&format!("klamm.{part}.schema.payload.validation"));
-        let strategy = strategy_keys(part).iter().find_map(|name| overrides.get(name));
-        let strategy = strategy.map_or("TopicNameStrategy", |name| short(name)).to_owned();
-        (payload || id_keys(part).iter().any(is_on)).then_some(Self { strategy, payload })
+    /// `strategies` are synonyms: if they differ, one is not set.
+    fn new(checks_id: bool, payload: bool, strategies: [&str; 2]) -> Option<Self> {
+        let strategy = strategies.into_iter().map(short).find(|strategy| *strategy != DEFAULT_STRATEGY);
+        (checks_id || payload)
+            .then(|| Self { strategy: strategy.unwrap_or(DEFAULT_STRATEGY).to_owned(), payload })
     }
 }
 
@@ -60,10 +67,6 @@ fn id_keys(part: &str) -> [String; 2] {
 
 fn strategy_keys(part: &str) -> [String; 2] {
     ["confluent", "redpanda"].map(|vendor| format!("{vendor}.{part}.subject.name.strategy"))
-}
-
-fn is_true(text: &str) -> bool {
-    text.trim().eq_ignore_ascii_case("true")
 }
 
 fn short(strategy: &str) -> &str {
@@ -119,6 +122,10 @@ mod tests {
         pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 
+    fn validation(text: &str) -> Option<SchemaValidation> {
+        SchemaValidation::of(&TopicConfig::resolve(&overrides(text), &BrokerConfig::default()))
+    }
+
     fn part(strategy: &str, payload: bool) -> Option<PartValidation> {
         Some(PartValidation { strategy: strategy.to_owned(), payload })
     }
@@ -140,10 +147,10 @@ mod tests {
         ] {
             assert_eq!(check(&overrides(text)), Ok(()), "{text}");
             let expected = SchemaValidation { context: context.to_owned(), key, value };
-            assert_eq!(SchemaValidation::of(&overrides(text)), Some(expected), "{text}");
+            assert_eq!(validation(text), Some(expected), "{text}");
         }
         for text in ["", "retention.ms=5", "confluent.value.schema.validation=false"] {
-            assert_eq!(SchemaValidation::of(&overrides(text)), None, "{text}");
+            assert_eq!(validation(text), None, "{text}");
         }
     }
 

@@ -62,10 +62,9 @@ config_keys! {
     "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms" sasl_oauthbearer_jwks_endpoint_retry_backoff_ms: i64 = "100", ReadOnly, Any, "Backoff in milliseconds before the public keys are requested again after an error. It doubles each time.";
     "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms" sasl_oauthbearer_jwks_endpoint_retry_backoff_max_ms: i64 = "10000", ReadOnly, Any, "Time in milliseconds during which that request is retried. A broker that gets no keys at startup exits after this time.";
 
-    without fields:
-    "ssl.cipher.suites": Vec<String> = "", PerBroker, Distinct, "Enabled cipher suites, by their IANA names; empty for all. Those that klamm lacks are skipped, and one has to remain.";
-    "ssl.allow.dn.changes": bool = "false", ReadOnly, Any, "Lets AlterConfigs set a keystore whose certificate has another subject.";
-    "ssl.allow.san.changes": bool = "false", ReadOnly, Any, "Lets AlterConfigs set a keystore whose certificate lacks subject alternative names of the current one.";
+    "ssl.cipher.suites" ssl_cipher_suites: Vec<String> = "", PerBroker, Distinct, "Enabled cipher suites, by their IANA names; empty for all. Those that klamm lacks are skipped, and one has to remain.";
+    "ssl.allow.dn.changes" ssl_allow_dn_changes: bool = "false", ReadOnly, Any, "Lets AlterConfigs set a keystore whose certificate has another subject.";
+    "ssl.allow.san.changes" ssl_allow_san_changes: bool = "false", ReadOnly, Any, "Lets AlterConfigs set a keystore whose certificate lacks subject alternative names of the current one.";
 }
 
 /// Keys of the keystore and of the truststore: as a file, and as PEM text.
@@ -241,21 +240,9 @@ impl SecurityConfig {
         !self.authorizer_class_name.is_empty()
     }
 
-    /// Value of a key that has no field; the listener's own takes precedence.
-    fn value_for(&self, listener: &str, name: &str) -> Option<&str> {
-        let own = format!("listener.name.{}.{name}", listener.to_lowercase());
-        self.layers.get(&own).or_else(|| self.layers.get(name))
-    }
-
     /// Differences that a listener's new certificate may have from the present one.
-    pub fn allowed_changes(&self, listener: &str) -> AllowedChanges {
-        let is_true = |name| {
-            self.value_for(listener, name).is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
-        };
-        AllowedChanges {
-            subject: is_true("ssl.allow.dn.changes"),
-            alternative_names: is_true("ssl.allow.san.changes"),
-        }
+    pub fn allowed_changes(&self) -> AllowedChanges {
+        AllowedChanges { subject: self.ssl_allow_dn_changes, alternative_names: self.ssl_allow_san_changes }
     }
 
     /// Settings of TLS. `has_sasl` says that the listener also has SASL: client certificates then need the listener's own
@@ -280,7 +267,7 @@ impl SecurityConfig {
             "ssl.truststore.certificates" => text(&self.ssl_truststore_certificates),
             "ssl.client.auth" => Some(client_auth.to_owned()),
             "ssl.enabled.protocols" => Some(self.ssl_enabled_protocols.join(",")),
-            "ssl.cipher.suites" => self.value_for(listener, name).map(|list| list.trim().to_owned()),
+            "ssl.cipher.suites" => Some(self.ssl_cipher_suites.join(",")),
             "ssl.endpoint.identification.algorithm" => {
                 Some(self.ssl_endpoint_identification_algorithm.clone())
             }

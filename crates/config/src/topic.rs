@@ -51,19 +51,18 @@ config_keys! {
     "segment.jitter.ms" segment_jitter_ms: i64 = "0", Resource, AtLeast(0), "Maximum jitter in milliseconds that is subtracted from segment.ms.";
     "segment.ms" segment_ms: i64 = "604800000", Resource, AtLeast(1), "Time in milliseconds after which a new log segment is rolled.";
     "unclean.leader.election.enable" unclean_leader_election_enable: bool = "false", Resource, Any, "Allows a replica outside the ISR to become leader, which loses the records that it lacks.";
-    without fields:
-    "confluent.key.schema.validation": bool = "false", Resource, Any, "Rejects records whose key lacks the id of a schema of its subject.";
-    "confluent.key.subject.name.strategy": String = "TopicNameStrategy", Resource, Checked(check_strategy, STRATEGIES), "How schema validation names the subject of a key.";
-    "confluent.schema.validation.context.name": String = "default", Resource, Checked(check_context, "a context name"), "Registry context in which schema validation looks up subjects.";
-    "confluent.value.schema.validation": bool = "false", Resource, Any, "Rejects records whose value lacks the id of a schema of its subject.";
-    "confluent.value.subject.name.strategy": String = "TopicNameStrategy", Resource, Checked(check_strategy, STRATEGIES), "How schema validation names the subject of a value.";
-    "klamm.key.schema.payload.validation": bool = "false", Resource, Any, "Like confluent.key.schema.validation, and also decodes the key with its schema.";
-    "klamm.restore.source": String = "", Resource, Any, "Backup and topic from which `klamm restore --topic` is filling the topic. While it is set, other producers are refused, and nothing expires or is compacted.";
-    "klamm.value.schema.payload.validation": bool = "false", Resource, Any, "Like confluent.value.schema.validation, and also decodes the value with its schema.";
-    "redpanda.key.schema.id.validation": bool = "false", Resource, Any, "Synonym of confluent.key.schema.validation.";
-    "redpanda.key.subject.name.strategy": String = "TopicNameStrategy", Resource, Checked(check_strategy, STRATEGIES), "Synonym of confluent.key.subject.name.strategy.";
-    "redpanda.value.schema.id.validation": bool = "false", Resource, Any, "Synonym of confluent.value.schema.validation.";
-    "redpanda.value.subject.name.strategy": String = "TopicNameStrategy", Resource, Checked(check_strategy, STRATEGIES), "Synonym of confluent.value.subject.name.strategy.";
+    "confluent.key.schema.validation" confluent_key_schema_validation: bool = "false", Resource, Any, "Rejects records whose key lacks the id of a schema of its subject.";
+    "confluent.key.subject.name.strategy" confluent_key_subject_name_strategy: String = "TopicNameStrategy", Resource, Checked(check_strategy, STRATEGIES), "How schema validation names the subject of a key.";
+    "confluent.schema.validation.context.name" confluent_schema_validation_context_name: String = "default", Resource, Checked(check_context, "a context name"), "Registry context in which schema validation looks up subjects.";
+    "confluent.value.schema.validation" confluent_value_schema_validation: bool = "false", Resource, Any, "Rejects records whose value lacks the id of a schema of its subject.";
+    "confluent.value.subject.name.strategy" confluent_value_subject_name_strategy: String = "TopicNameStrategy", Resource, Checked(check_strategy, STRATEGIES), "How schema validation names the subject of a value.";
+    "klamm.key.schema.payload.validation" klamm_key_schema_payload_validation: bool = "false", Resource, Any, "Like confluent.key.schema.validation, and also decodes the key with its schema.";
+    "klamm.restore.source" klamm_restore_source: String = "", Resource, Any, "Backup and topic from which `klamm restore --topic` is filling the topic. While it is set, other producers are refused, and nothing expires or is compacted.";
+    "klamm.value.schema.payload.validation" klamm_value_schema_payload_validation: bool = "false", Resource, Any, "Like confluent.value.schema.validation, and also decodes the value with its schema.";
+    "redpanda.key.schema.id.validation" redpanda_key_schema_id_validation: bool = "false", Resource, Any, "Synonym of confluent.key.schema.validation.";
+    "redpanda.key.subject.name.strategy" redpanda_key_subject_name_strategy: String = "TopicNameStrategy", Resource, Checked(check_strategy, STRATEGIES), "Synonym of confluent.key.subject.name.strategy.";
+    "redpanda.value.schema.id.validation" redpanda_value_schema_id_validation: bool = "false", Resource, Any, "Synonym of confluent.value.schema.validation.";
+    "redpanda.value.subject.name.strategy" redpanda_value_subject_name_strategy: String = "TopicNameStrategy", Resource, Checked(check_strategy, STRATEGIES), "Synonym of confluent.value.subject.name.strategy.";
 }
 
 /// Key that marks a topic whose restore is unfinished.

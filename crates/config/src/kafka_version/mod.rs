@@ -32,7 +32,7 @@ impl Release {
 
     /// Returns the release that a configuration names.
     pub fn of(config: &BrokerConfig) -> Option<&'static Self> {
-        Self::named(config.layers.statics.get(KEY)?)
+        Self::named(config.klamm_kafka_version.as_deref()?)
     }
 
     /// Limits the level of a feature to that of a new cluster of this release.
