@@ -39,13 +39,13 @@ def test_a_cluster_is_created_and_deleted(visit, single):
     client = AdminClient({"bootstrap.servers": address, "log_level": 0})
     assert len(client.list_topics(timeout=TIMEOUT).brokers) == 2
     rule = 'Produce event="recreate-topic topic=fragile"'
-    warned = single.post("/lab", action="add-fault", cluster="trial", text=rule)
-    assert (warned.status, "deletes records" in warned.text) == (200, True)
+    refused = single.post("/lab", action="add-fault", cluster="trial", text=rule)
+    assert (refused.status, "confirm: type the name" in refused.text) == (400, True)
     press(page, "Delete cluster trial")
     confirm(page, "Delete cluster", "trial")
     expect_done(page, "The lab was changed.")
 
     assert single.post("/lab", action="create-cluster", cluster="scripted").status == 200
-    warned = single.post("/lab", action="delete-cluster", cluster="scripted")
-    assert (warned.status, "will be deleted" in warned.text) == (200, True)
+    assert single.post("/lab", action="delete-cluster", cluster="scripted").status == 400
+    assert single.post("/lab", action="delete-cluster", cluster="scripted", confirm="scripted").status == 200
     assert [cluster["name"] for cluster in single.get("/lab")["clusters"]] == ["main"]

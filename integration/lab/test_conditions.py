@@ -56,19 +56,13 @@ def test_exactly_counts_committed_records_and_at_least_counts_offsets(kafka: Kaf
     assert values(kafka, "orders") == [b"committed"]
     is_false(kafka, "topic orders has exactly 0 records", "has 1 record")
     is_false(kafka, "topic orders has exactly 2 records", "has 1 record")
-    kafka.wait("topic orders has 1 record")
     kafka.wait("topic orders has at least 4 records")
 
 
-@pytest.mark.filterwarnings("error:klamm")
-def test_a_count_that_passes_with_a_duplicate_gives_a_warning(kafka: Kafka) -> None:
+def test_a_count_must_say_whether_it_is_exact(kafka: Kafka) -> None:
     kafka.produce("orders", "apples")
-    kafka.wait("topic orders has 1 record")
-    kafka.produce("orders", "apples")
-    kafka.wait("topic orders has at least 1 record")
-    with pytest.warns(UserWarning, match="topic orders has 2 records, .* write 'has exactly 1'") as caught:
+    with pytest.raises(LabError, match=r"has exactly N records.*has at least N records"):
         kafka.wait("topic orders has 1 record")
-    assert caught[0].filename == __file__
 
 
 @pytest.mark.filterwarnings("error:klamm")

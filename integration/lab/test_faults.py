@@ -417,7 +417,7 @@ def test_wrong_words_are_explained(kafka: Kafka) -> None:
         (lambda: kafka.do("explode"), "unknown event explode"),
         (lambda: kafka.do("move-leader topic=orders"), "nodes=3"),
         (lambda: kafka.wait("world peace"), "invalid condition"),
-        (lambda: kafka.wait("topic orders has 5 records", timeout=0.05), "topic orders has 0 records"),
+        (lambda: kafka.wait("topic orders has exactly 5 records", timeout=0.05), "topic orders has 0 records"),
         (lambda: kafka.release("nothing"), "no rule has hold=nothing"),
     ]:
         with pytest.raises(LabError, match=expected):

@@ -82,10 +82,10 @@ def test_a_cluster_begins_with_the_contents_of_a_file(kafka: Kafka) -> None:
     committer.commit(offsets=[TopicPartition("audit", 0, 2)], asynchronous=False)
     committer.close()
     kafka.seed(Path(__file__).parent / "orders.yaml")
-    kafka.wait("topic audit has 2 records")
+    kafka.wait("topic audit has exactly 2 records")
     kafka.wait("group billing has no lag")
     with pytest.raises(LabError, match="topic audit has 2 records"):
-        kafka.wait("topic audit has 3 records", timeout=0.05)
+        kafka.wait("topic audit has exactly 3 records", timeout=0.05)
 
 
 def test_errors_name_the_line(kafka: Kafka, tmp_path: Path) -> None:
@@ -101,7 +101,7 @@ def test_errors_name_the_line(kafka: Kafka, tmp_path: Path) -> None:
         kafka.seed(file)
     records.write_text('{"value":"first"}\n{"value":"second"}\n')
     kafka.seed(file)
-    kafka.wait("topic audit has 2 records")
+    kafka.wait("topic audit has exactly 2 records")
 
 
 @pytest.mark.kafka(seed="orders.yaml")

@@ -111,7 +111,7 @@ impl PreviewedChange {
         }
     }
 
-    /// For an action that a release has accepted without a name. A request with none of the confirmation's parameters
+    /// For an action that the manual lets scripts take without a name. A request with none of the confirmation's parameters
     /// still goes ahead, and gets the losses as warnings. So each form for the action must have one of them.
     pub(crate) fn exempt_scripts(&mut self) {
         self.are_scripts_exempt = true;

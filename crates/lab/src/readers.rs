@@ -60,7 +60,7 @@ impl VirtualCluster {
         self.note_start_queries(readers).await;
         let _ = tokio::time::timeout(START_TIMEOUT, self.await_start_queries(readers)).await;
         if tokio::time::timeout(DESCRIBE_TIMEOUT, self.note_share_groups(readers)).await.is_err() {
-            klamm_base::warn!("cannot describe share groups, a reset will not restore their positions");
+            tracing::warn!("cannot describe share groups, a reset will not restore their positions");
         }
     }
 
@@ -126,7 +126,7 @@ impl VirtualCluster {
                         .map_err(|error| error.to_string())
                 };
                 let Ok(Ok(described)) = tokio::time::timeout(DESCRIBE_TIMEOUT, described).await else {
-                    klamm_base::warn!(
+                    tracing::warn!(
                         group = &*group.group_id,
                         "cannot describe group, a reset will not restore its position"
                     );

@@ -202,7 +202,7 @@ impl VirtualCluster {
         let producers = join_all(running.iter().map(|broker| broker.transactions.known()));
         match tokio::time::timeout(STEP_TIMEOUT, producers).await {
             Ok(producers) => *self.producers_before_stop.lock().await = producers.concat(),
-            Err(_) => klamm_base::warn!(
+            Err(_) => tracing::warn!(
                 "cannot list transactional ids, a reset while no node runs may fence their producers"
             ),
         }

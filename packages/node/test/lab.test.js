@@ -34,7 +34,7 @@ test('clusters know nothing of each other, and errors say what to write', async 
   assert.deepEqual([await subjects(one), await subjects(other)], [['orders-value'], []])
   assert.notEqual(one.bootstrapServers, other.bootstrapServers)
   await assert.rejects(other.fault('Produce'), /has no action/)
-  await assert.rejects(one.wait('topic orders has 1 record', 50), /topic orders has 0 records/)
+  await assert.rejects(one.wait('topic orders has exactly 1 record', 50), /topic orders has 0 records/)
 })
 
 test('a rule that no request can reach gives a warning', async (t) => {

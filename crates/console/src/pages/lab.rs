@@ -95,12 +95,10 @@ struct LabAction {
 }
 
 fn change_of(title: &'static str, cluster: &str) -> PreviewedChange {
-    let mut change = PreviewedChange::new(
+    PreviewedChange::new(
         title,
         ChangeTarget { kind: "cluster", name: cluster.to_owned(), path: "/lab".to_owned() },
-    );
-    change.exempt_scripts();
-    change
+    )
 }
 
 fn plan_fault(visit: &Visit, is_rule: bool) -> Result<LabAction> {

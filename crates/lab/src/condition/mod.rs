@@ -34,8 +34,6 @@ pub enum WaitCondition {
     Records {
         topic: String,
         count: i64,
-        /// True without the words "at least", so that the author may expect an exact count.
-        is_ambiguous: bool,
     },
     /// Exactly `count` committed records, and no open transaction.
     ExactRecords {
@@ -83,11 +81,9 @@ impl WaitCondition {
             ["topic", topic, "has", "exactly", count, "record" | "records"] => {
                 Self::ExactRecords { topic: (*topic).to_owned(), count: number(count)? }
             }
-            ["topic", topic, "has", count, "record" | "records"]
-            | ["topic", topic, "has", "at", "least", count, "record" | "records"] => Self::Records {
+            ["topic", topic, "has", "at", "least", count, "record" | "records"] => Self::Records {
                 topic: (*topic).to_owned(),
                 count: i64::try_from(number(count)?).map_err(|error| error.to_string())?,
-                is_ambiguous: words[3] != "at",
             },
             ["group", group, "has", "no", "lag"] => Self::NoLag { group: (*group).to_owned() },
             ["group", group, "has", count, "member" | "members"]
@@ -132,21 +128,10 @@ impl WaitCondition {
         }
     }
 
-    /// Returns a warning if the condition holds, but would not if its count were exact.
-    pub async fn warning(&self, cluster: &Arc<Cluster>) -> Option<String> {
-        let Self::Records { topic, count, is_ambiguous: true } = self else { return None };
-        let exact = exact_records(cluster, topic, usize::try_from(*count).ok()?);
-        let found = tokio::time::timeout(FIRST_RESPONSE_TIMEOUT, exact).await.ok()?.ok()??;
-        Some(format!(
-            "{found}, but 'has {count}' passed because it means at least that many offsets: write 'has exactly \
-             {count}' or 'has at least {count}'"
-        ))
-    }
-
     /// Describes what is still unmet; `None` if the condition holds.
     async fn missing(&self, cluster: &Arc<Cluster>) -> Result<Option<String>, Failure> {
         match self {
-            Self::Records { topic, count, .. } => {
+            Self::Records { topic, count } => {
                 let found: i64 =
                     existing(cluster, topic).await?.iter().map(|extent| extent.end - extent.start).sum();
                 Ok((found < *count).then(|| format!("topic {topic} has {found} records")))
@@ -214,15 +199,19 @@ mod tests {
 
     #[test]
     fn sentences_are_read_or_explained() {
-        let records =
-            |is_ambiguous| WaitCondition::Records { topic: "orders".to_owned(), count: 10, is_ambiguous };
-        assert_eq!(WaitCondition::parse("topic orders has 10 records"), Ok(records(true)));
-        assert_eq!(WaitCondition::parse("topic orders has at least 10 records"), Ok(records(false)));
+        let records = WaitCondition::Records { topic: "orders".to_owned(), count: 10 };
+        assert_eq!(WaitCondition::parse("topic orders has at least 10 records"), Ok(records));
         let exact = WaitCondition::ExactRecords { topic: "orders".to_owned(), count: 1 };
         assert_eq!(WaitCondition::parse("topic orders has exactly 1 record"), Ok(exact));
         let stable = WaitCondition::State { group: "g".to_owned(), state: "stable".to_owned() };
         assert_eq!(WaitCondition::parse(" group g is Stable"), Ok(stable));
-        for text in ["", "topic orders", "group g is happy", "topic o has many records"] {
+        for text in [
+            "",
+            "topic orders",
+            "group g is happy",
+            "topic o has exactly many records",
+            "topic o has 10 records",
+        ] {
             assert!(WaitCondition::parse(text).is_err(), "{text}");
         }
     }

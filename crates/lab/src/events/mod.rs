@@ -62,12 +62,10 @@ async fn leave(cluster: &Cluster, group: &str, kind: LabGroupKind, member: &str)
                 .await
         }
         LabGroupKind::Streams => {
-            let request = StreamsGroupHeartbeatRequest {
-                group_id: group.to_owned(),
-                member_id: member.to_owned(),
-                member_epoch: LEAVE_EPOCH,
-                ..Default::default()
-            };
+            let request = StreamsGroupHeartbeatRequest::default()
+                .with_group_id(group.to_owned())
+                .with_member_id(member.to_owned())
+                .with_member_epoch(LEAVE_EPOCH);
             cluster
                 .ask_coordinator(Coordinator::Group, group, request, |response| {
                     check(response.error_code, None)

@@ -443,7 +443,7 @@ async fn wait(
         .wait(&client, timeout)
         .await
         .map_err(|missing| LabErrorResponse(StatusCode::REQUEST_TIMEOUT, missing))?;
-    Ok(warned(StatusCode::NO_CONTENT, condition.warning(&client).await))
+    Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 #[derive(Deserialize)]

@@ -81,7 +81,7 @@ pub(super) async fn save(State(lab): State<Arc<Lab>>, Path(name): Path<String>) 
     let body = streamed(move |writer| {
         snapshot
             .write_to(writer)
-            .inspect_err(|error| klamm_base::warn!(snapshot = name, error, "cannot send snapshot"))
+            .inspect_err(|error| tracing::warn!(snapshot = name, error, "cannot send snapshot"))
     });
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response())
 }

@@ -8,6 +8,9 @@ use crate::Lab;
 use crate::clock::ClockChange;
 use crate::cluster::{ClusterSpec, VirtualCluster};
 use crate::condition::{WaitCondition, lag};
+use kafka_protocol::messages::streams_group_heartbeat_request::{
+    StreamsGroupHeartbeatRequest, Subtopology, Topology,
+};
 use klamm_activity::Query;
 use klamm_base::types::TopicPartition;
 use klamm_client::admin::nodes::activity;
@@ -15,9 +18,6 @@ use klamm_client::cluster::Coordinator;
 use klamm_client::failure::check;
 use klamm_client::groups::{self, CommittedPosition, Committer};
 use klamm_metadata::command::NewTopic;
-use klamm_protocol::messages::streams_group_heartbeat::{
-    StreamsGroupHeartbeatRequest, Subtopology, Topology,
-};
 use klamm_seed::record::SeedRecord;
 use klamm_seed::write;
 use klamm_server::faults::rule::ClusterEvent;
@@ -36,22 +36,17 @@ async fn start() -> (Arc<Lab>, Arc<VirtualCluster>) {
 
 /// Joins the group `app` with a topology that reads one topic. Returns the number of the member's tasks.
 async fn join(cluster: &VirtualCluster, member: &str, topic: &str) -> usize {
-    let subtopology = Subtopology {
-        subtopology_id: "0".to_owned(),
-        source_topics: vec![topic.to_owned()],
-        ..Subtopology::default()
-    };
-    let request = StreamsGroupHeartbeatRequest {
-        group_id: "app".to_owned(),
-        member_id: member.to_owned(),
-        rebalance_timeout_ms: 60_000,
-        topology: Some(Topology { subtopologies: vec![subtopology], ..Topology::default() }),
-        active_tasks: Some(Vec::new()),
-        standby_tasks: Some(Vec::new()),
-        warmup_tasks: Some(Vec::new()),
-        process_id: Some(member.to_owned()),
-        ..StreamsGroupHeartbeatRequest::default()
-    };
+    let subtopology =
+        Subtopology::default().with_subtopology_id("0".to_owned()).with_source_topics(vec![topic.to_owned()]);
+    let request = StreamsGroupHeartbeatRequest::default()
+        .with_group_id("app".to_owned())
+        .with_member_id(member.to_owned())
+        .with_rebalance_timeout_ms(60_000)
+        .with_topology(Some(Topology::default().with_subtopologies(vec![subtopology])))
+        .with_active_tasks(Some(Vec::new()))
+        .with_standby_tasks(Some(Vec::new()))
+        .with_warmup_tasks(Some(Vec::new()))
+        .with_process_id(Some(member.to_owned()));
     let client = &cluster.client().await.expect("a client");
     let joined = client.ask_coordinator(Coordinator::Group, "app", request, |response| {
         check(response.error_code, response.error_message.as_deref()).map(|()| response.active_tasks)

@@ -89,7 +89,7 @@ class LabTest {
 
     @Test
     void eachTestHasAnEmptyClusterAndErrorsSayWhatToWrite(KafkaLab kafka) {
-        var missing = assertThrows(IllegalStateException.class, () -> kafka.await("topic orders has 1 record", Duration.ofMillis(50)));
+        var missing = assertThrows(IllegalStateException.class, () -> kafka.await("topic orders has exactly 1 record", Duration.ofMillis(50)));
         assertEquals("topic orders has 0 records", missing.getMessage());
         var wrong = assertThrows(IllegalStateException.class, () -> kafka.run("explode"));
         assertTrue(wrong.getMessage().startsWith("unknown event explode"), wrong.getMessage());

@@ -21,17 +21,17 @@ class SnapshotTest {
     @Test
     void theClusterIsPutBack(KafkaLab kafka) {
         kafka.run("recreate-topic topic=orders");
-        kafka.await("topic orders has 0 records");
+        kafka.await("topic orders has exactly 0 records");
         kafka.reset("base");
-        kafka.await("topic orders has 2 records");
+        kafka.await("topic orders has exactly 2 records");
         kafka.resetLikeARestore("base");
-        kafka.await("topic orders has 2 records");
+        kafka.await("topic orders has exactly 2 records");
     }
 
     @Test
     @KlammTest(from = "base")
     void anotherBeginsWithTheSame(KafkaLab kafka) {
         assertNotEquals(filled, kafka.bootstrapServers());
-        kafka.await("topic orders has 2 records");
+        kafka.await("topic orders has exactly 2 records");
     }
 }

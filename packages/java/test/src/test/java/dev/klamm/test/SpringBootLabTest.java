@@ -31,7 +31,7 @@ class SpringBootLabTest {
     @BeforeAll
     static void changesNothingForTheTests(KafkaLab kafka) {
         kafka.seed("orders.yaml");
-        kafka.await("topic invoices has 2 records");
+        kafka.await("topic invoices has exactly 2 records");
         kafka.await("group invoicing has no lag");
     }
 
