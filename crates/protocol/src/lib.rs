@@ -5,10 +5,9 @@
 //! - [`removed`]: translates the versions that Kafka 4 removed.
 //! - [`guard`]: checks the body against the [shape] of its message, and refuses incomplete ones. The
 //!   decoders allocate memory for every count that they read, so nothing is decoded without this check.
-//! - [`messages`]: the bodies. Most types are from the crate. klamm has its own for those that the crate
-//!   cannot read in all versions.
+//! - [`messages`]: the bodies.
 //!
-//! klamm's own messages and log records are declared with [`schema!`](mod@crate::schema): fields, types, versions and
+//! Log records and the removed versions are declared with [`schema!`](mod@crate::schema): fields, types, versions and
 //! tags. The macro creates the struct, its decoder, its encoder and its shape. [`wire`] encodes the primitive
 //! types.
 //!

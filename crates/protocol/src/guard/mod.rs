@@ -1,7 +1,7 @@
 //! Checks that a request is complete before it is decoded.
 //!
-//! The decoders of the `kafka-protocol` crate allocate memory for every count that they read, so that five
-//! bytes can abort the process. The guard first walks through the request by its shape. Every count must be
+//! The decoders of the `kafka-protocol` crate reserve memory for every count that they read, up to one element
+//! per byte of the frame, which is hundreds of times its size. The guard first walks through the request by its shape. Every count must be
 //! followed by that many elements, and every length by that many bytes. The number of elements and of unknown
 //! tagged fields is limited, because each needs memory beyond its encoded size. A request that passes needs a
 //! small multiple of its size when decoded. Record batches and other opaque data are skipped.
@@ -9,9 +9,10 @@
 //! Bytes after the body are ignored, as in Kafka.
 
 use bytes::Bytes;
+use klamm_base::varint::{self, VarintError};
 
-use super::messages;
 use super::shape::{FieldShape, RequestShape, ValueKind};
+use shapes::shape;
 
 mod shapes;
 #[cfg(test)]
@@ -111,11 +112,6 @@ pub(crate) fn walk(
     }
 }
 
-/// Returns the shape of a request; `None` if there is no such API.
-fn shape(api_key: i16) -> Option<&'static RequestShape> {
-    shapes::shape(api_key).or_else(|| messages::shape(api_key))
-}
-
 /// Returns the keys of all APIs of Kafka.
 pub fn api_keys() -> impl Iterator<Item = i16> {
     (0..i16::from(u8::MAX)).filter(|key| shape(*key).is_some())
@@ -167,15 +163,10 @@ impl Walker<'_> {
     }
 
     fn uvarint(&mut self) -> Result<u32, GuardProblem> {
-        let mut value = 0;
-        for shift in [0, 7, 14, 21, 28] {
-            let [byte] = self.array()?;
-            value |= u32::from(byte & 0x7f) << shift;
-            if byte & 0x80 == 0 {
-                return Ok(value);
-            }
-        }
-        Err(GuardProblem::Varint)
+        varint::decode(|| self.array().ok().map(|[byte]| byte)).map_err(|error| match error {
+            VarintError::Truncated => GuardProblem::TooShort,
+            VarintError::TooLong => GuardProblem::Varint,
+        })
     }
 
     /// Reads a length or a count; `None` is null. In the classic encoding it has two bytes if `short`,

@@ -1,5 +1,4 @@
-//! Shapes of the requests of Kafka 4.4, in all its versions. The messages of
-//! [`schema!`](mod@crate::schema) bring their own.
+//! Shapes of the requests of Kafka 4.4, in all its versions.
 //!
 //! Each entry has the key, the name, the versions, the first flexible version, and the fields in their order:
 //! - `string` and `bytes` (also for record batches), or `nstring` and `nbytes` if any version allows null
@@ -112,6 +111,14 @@ shapes! {
     3 Metadata 0-13 flexible 9+: topics: [? topic_id: uuid (10+), name: nstring],
         allow_auto_topic_creation: bool (4+), include_cluster_authorized_operations: bool (8-10),
         include_topic_authorized_operations: bool (8+);
+    8 OffsetCommit 2-10 flexible 8+: group_id: string, generation_id_or_member_epoch: i32,
+        member_id: string, group_instance_id: nstring (7+), retention_time_ms: i64 (2-4),
+        topics: [name: string (2-9), topic_id: uuid (10+), partitions: [partition_index: i32,
+        committed_offset: i64, committed_leader_epoch: i32 (6+), committed_metadata: nstring]];
+    9 OffsetFetch 1-10 flexible 6+: group_id: string (1-7), topics: [? name: string,
+        partition_indexes: [i32]] (1-7), groups: [group_id: string, member_id: nstring (9+),
+        member_epoch: i32 (9+), topics: [? name: string (8-9), topic_id: uuid (10+),
+        partition_indexes: [i32]]] (8+), require_stable: bool (7+);
     10 FindCoordinator 0-6 flexible 3+: key: string (0-3), key_type: i8 (1+),
         coordinator_keys: [string] (4+);
     11 JoinGroup 0-9 flexible 6+: group_id: string, session_timeout_ms: i32,
@@ -127,6 +134,8 @@ shapes! {
     15 DescribeGroups 0-6 flexible 5+: groups: [string], include_authorized_operations: bool (3+);
     16 ListGroups 0-5 flexible 3+: states_filter: [string] (4+), types_filter: [string] (5+);
     17 SaslHandshake 0-1: mechanism: string;
+    18 ApiVersions 0-5 flexible 3+: client_software_name: string (3+), client_software_version: string (3+),
+        cluster_id: nstring (5+), node_id: i32 (5+);
     19 CreateTopics 2-7 flexible 5+: topics: [name: string, num_partitions: i32, replication_factor: i16,
         assignments: [partition_index: i32, broker_ids: [i32]], configs: [name: string, value: nstring]],
         timeout_ms: i32, validate_only: bool;
@@ -148,6 +157,14 @@ shapes! {
         group_id: string;
     26 EndTxn 0-5 flexible 3+: transactional_id: string, producer_id: i64, producer_epoch: i16,
         committed: bool;
+    27 WriteTxnMarkers 1-2 flexible 1+: markers: [producer_id: i64, producer_epoch: i16,
+        transaction_result: bool, topics: [name: string, partition_indexes: [i32]], coordinator_epoch: i32,
+        transaction_version: i8 (2+)];
+    28 TxnOffsetCommit 0-6 flexible 3+: transactional_id: string, group_id: string, producer_id: i64,
+        producer_epoch: i16, generation_id_or_member_epoch: i32 (3+), member_id: string (3+),
+        group_instance_id: nstring (3+), topics: [name: string (0-5), topic_id: uuid (6+),
+        partitions: [partition_index: i32, committed_offset: i64, committed_leader_epoch: i32 (2+),
+        committed_metadata: nstring]];
     29 DescribeAcls 1-3 flexible 2+: resource_type_filter: i8, resource_name_filter: nstring,
         pattern_type_filter: i8, principal_filter: nstring, host_filter: nstring, operation: i8,
         permission_type: i8;
@@ -162,6 +179,7 @@ shapes! {
         configs: [name: string, value: nstring]], validate_only: bool;
     34 AlterReplicaLogDirs 1-2 flexible 2+: dirs: [path: string, topics: [name: string,
         partitions: [i32]]];
+    35 DescribeLogDirs 1-5 flexible 2+: topics: [? topic: string, partitions: [i32]];
     36 SaslAuthenticate 0-2 flexible 2+: auth_bytes: bytes;
     37 CreatePartitions 0-3 flexible 2+: topics: [name: string, count: i32,
         assignments: [? broker_ids: [i32]]], timeout_ms: i32, validate_only: bool;
@@ -224,6 +242,9 @@ shapes! {
         listeners: [name: string, host: string, port: u16, security_protocol: i16],
         features: [name: string, min_supported_version: i16, max_supported_version: i16], rack: nstring,
         is_migrating_zk_broker: bool (1+), log_dirs: [uuid] (2+), previous_broker_epoch: i64 (3+);
+    63 BrokerHeartbeat 0-2 flexible 0+: broker_id: i32, broker_epoch: i64, current_metadata_offset: i64,
+        want_fence: bool, want_shut_down: bool, offline_log_dirs: [uuid] (1+) tag 0,
+        cordoned_log_dirs: [? uuid] (2+) tag 1;
     64 UnregisterBroker 0-0 flexible 0+: broker_id: i32;
     65 DescribeTransactions 0-0 flexible 0+: transactional_ids: [string];
     66 ListTransactions 0-2 flexible 0+: state_filters: [string], producer_id_filters: [i64],
@@ -249,6 +270,17 @@ shapes! {
     76 ShareGroupHeartbeat 1-1 flexible 1+: group_id: string, member_id: string, member_epoch: i32,
         rack_id: nstring, subscribed_topic_names: [? string];
     77 ShareGroupDescribe 1-1 flexible 1+: group_ids: [string], include_authorized_operations: bool;
+    78 ShareFetch 1-2 flexible 1+: group_id: nstring, member_id: nstring, share_session_epoch: i32,
+        max_wait_ms: i32, min_bytes: i32, max_bytes: i32, max_records: i32, batch_size: i32,
+        share_acquire_mode: i8 (2+), is_renew_ack: bool (2+), topics: [topic_id: uuid,
+        partitions: [partition_index: i32, acknowledgement_batches: [first_offset: i64, last_offset: i64,
+        acknowledge_types: [i8]]]], forgotten_topics_data: [topic_id: uuid, partitions: [i32]];
+    79 ShareAcknowledge 1-2 flexible 1+: group_id: nstring, member_id: nstring, share_session_epoch: i32,
+        is_renew_ack: bool (2+), topics: [topic_id: uuid, partitions: [partition_index: i32,
+        acknowledgement_batches: [first_offset: i64, last_offset: i64, acknowledge_types: [i8]]]];
+    80 AddRaftVoter 0-1 flexible 0+: cluster_id: nstring, timeout_ms: i32, voter_id: i32,
+        voter_directory_id: uuid, listeners: [name: string, host: string, port: u16],
+        ack_when_committed: bool (1+);
     81 RemoveRaftVoter 0-0 flexible 0+: cluster_id: nstring, voter_id: i32, voter_directory_id: uuid;
     82 UpdateRaftVoter 0-0 flexible 0+: cluster_id: nstring, current_leader_epoch: i32, voter_id: i32,
         voter_directory_id: uuid, listeners: [name: string, host: string, port: u16],
@@ -257,9 +289,42 @@ shapes! {
         partitions: [partition: i32, state_epoch: i32, start_offset: i64]];
     84 ReadShareGroupState 0-0 flexible 0+: group_id: string, topics: [topic_id: uuid,
         partitions: [partition: i32, leader_epoch: i32]];
+    85 WriteShareGroupState 0-1 flexible 0+: group_id: string, topics: [topic_id: uuid,
+        partitions: [partition: i32, state_epoch: i32, leader_epoch: i32, start_offset: i64,
+        delivery_complete_count: i32 (1+), state_batches: [first_offset: i64, last_offset: i64,
+        delivery_state: i8, delivery_count: i16]]];
     86 DeleteShareGroupState 0-0 flexible 0+: group_id: string, topics: [topic_id: uuid,
         partitions: [partition: i32]];
+    87 ReadShareGroupStateSummary 0-1 flexible 0+: group_id: string, topics: [topic_id: uuid,
+        partitions: [partition: i32, leader_epoch: i32]];
+    88 StreamsGroupHeartbeat 0-1 flexible 0+: group_id: string, member_id: string, member_epoch: i32,
+        endpoint_information_epoch: i32, instance_id: nstring, rack_id: nstring, rebalance_timeout_ms: i32,
+        topology: {? epoch: i32, subtopologies: [subtopology_id: string, source_topics: [string],
+        source_topic_regex: [string], state_changelog_topics: [name: string, partitions: i32,
+        replication_factor: i16, topic_configs: [key: string, value: string]],
+        repartition_sink_topics: [string], repartition_source_topics: [name: string, partitions: i32,
+        replication_factor: i16, topic_configs: [key: string, value: string]],
+        copartition_groups: [source_topics: [i16], source_topic_regex: [i16],
+        repartition_source_topics: [i16]]]}, active_tasks: [? subtopology_id: string, partitions: [i32]],
+        standby_tasks: [? subtopology_id: string, partitions: [i32]],
+        warmup_tasks: [? subtopology_id: string, partitions: [i32]], process_id: nstring,
+        user_endpoint: {? host: string, port: u16}, client_tags: [? key: string, value: string],
+        task_offsets: [? subtopology_id: string, partition: i32, offset: i64],
+        task_end_offsets: [? subtopology_id: string, partition: i32, offset: i64],
+        shutdown_application: bool;
+    89 StreamsGroupDescribe 0-1 flexible 0+: group_ids: [string], include_authorized_operations: bool,
+        include_topology_description: bool (1+);
+    90 DescribeShareGroupOffsets 0-1 flexible 0+: groups: [group_id: string, topics: [? topic_name: string,
+        partitions: [i32]]];
     91 AlterShareGroupOffsets 0-0 flexible 0+: group_id: string, topics: [topic_name: string,
         partitions: [partition_index: i32, start_offset: i64]];
     92 DeleteShareGroupOffsets 0-0 flexible 0+: group_id: string, topics: [topic_name: string];
+    93 StreamsGroupTopologyDescriptionUpdate 0-0 flexible 0+: group_id: string, member_id: string,
+        topology_epoch: i32, topology_description: {subtopologies: [subtopology_id: string,
+        nodes: [name: string, node_type: i8, source_topics: [string], sink_topic: nstring, stores: [string],
+        successors: [string]]], global_stores: [source: {name: string, node_type: i8,
+        source_topics: [string], sink_topic: nstring, stores: [string], successors: [string]},
+        processor: {name: string, node_type: i8, source_topics: [string], sink_topic: nstring,
+        stores: [string], successors: [string]}]};
+    94 UnregisterController 0-0 flexible 0+: controller_id: i32;
 }

@@ -9,8 +9,8 @@
 use bytes::{Bytes, BytesMut};
 
 use crate::guard;
-use crate::messages::shape_of;
 use crate::schema::Schema;
+use crate::shape::RequestShape;
 use messages::*;
 
 mod messages;
@@ -92,6 +92,17 @@ fn upgrade<T: Schema>(translation: &Translation, body: Bytes) -> Result<Bytes, S
     let Translation { api_key, removed, current, .. } = *translation;
     guard::walk(&shape_of::<T>(), api_key, removed, &body).map_err(|error| error.to_string())?;
     encode(&decode::<T>(body, removed)?, current)
+}
+
+/// Returns the shape of a request by its schema.
+const fn shape_of<T: Schema>() -> RequestShape {
+    let (name, _) = T::NAME.split_at(T::NAME.len() - "Request".len());
+    RequestShape {
+        name,
+        versions: (*T::VERSIONS.start(), *T::VERSIONS.end()),
+        flexible_since: T::FLEXIBLE_SINCE,
+        fields: T::KIND.fields(),
+    }
 }
 
 fn downgrade<T: Schema>(translation: &Translation, body: Bytes) -> Result<Bytes, String> {
