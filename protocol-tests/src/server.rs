@@ -379,11 +379,9 @@ impl Client {
 
 /// Creates the first request of a client with this name.
 pub fn versions_request(client: &str) -> ApiVersionsRequest {
-    ApiVersionsRequest {
-        client_software_name: client.to_owned(),
-        client_software_version: "1".to_owned(),
-        ..ApiVersionsRequest::default()
-    }
+    ApiVersionsRequest::default()
+        .with_client_software_name(client.to_owned())
+        .with_client_software_version("1".to_owned())
 }
 
 /// Creates a request that produces one batch with `acks=-1`.

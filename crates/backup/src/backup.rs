@@ -64,9 +64,8 @@ pub(crate) fn run(
         writer: SeriesWriter { lineage: listing.lineage.clone(), ..SeriesWriter::default() },
         ..BackupManifest::default()
     };
-    let censuses: Option<Vec<Census>> =
-        held.iter().map(|checkpoint| checkpoint.listing.census.clone()).collect();
-    manifest.describe(&censuses.unwrap_or_default());
+    let censuses: Vec<Census> = held.iter().map(|checkpoint| checkpoint.listing.census.clone()).collect();
+    manifest.describe(&censuses);
     if !manifest.offloaded.is_empty() {
         manifest.remote = held.iter().find_map(|checkpoint| checkpoint.listing.remote.clone());
     }
@@ -160,7 +159,7 @@ fn plan(
         disk_space::check(directory, &[], total_new_bytes)?;
     }
     if !manifest.is_consistent {
-        text += &format!("{SKEW} A broker is an earlier release, could not be reached, or was too slow.\n");
+        text += &format!("{SKEW} A broker could not be reached, or was too slow.\n");
     }
     Ok(text)
 }
@@ -177,9 +176,8 @@ fn fill(
     let repository = run.repository;
     manifest.nodes = copy(held, run, scope, pace)?;
 
-    // Earlier releases neither describe nor verify their checkpoints.
-    let mut reads_back = held.iter().any(|checkpoint| checkpoint.listing.census.is_none());
-    for (held, node) in held.iter().zip(&manifest.nodes).filter(|(held, _)| held.listing.census.is_some()) {
+    let mut reads_back = false;
+    for (held, node) in held.iter().zip(&manifest.nodes) {
         let suspect: Vec<_> = node.files.iter().filter(|file| !file.is_checked).collect();
         if suspect.is_empty() {
             continue;

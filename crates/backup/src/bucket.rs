@@ -87,7 +87,7 @@ impl<'a> RemoteCluster<'a> {
 
         let mut deadline_ms = wait_ms;
         let mut has_changed = false;
-        while clock.raw_monotonic_ms() < deadline_ms {
+        while clock.monotonic_ms().get() < deadline_ms {
             pace.check()?;
             std::thread::sleep(POLL);
             if has_changed {
@@ -100,7 +100,7 @@ impl<'a> RemoteCluster<'a> {
             if current != self.heartbeat {
                 self.heartbeat = current;
                 has_changed = true;
-                deadline_ms = clock.raw_monotonic_ms() + self.silence_ms();
+                deadline_ms = clock.monotonic_ms().get() + self.silence_ms();
             }
         }
         Ok(())

@@ -67,7 +67,7 @@ fn tell_all(nodes: &[NodeId], request: BackupRequest, ask: Ask<'_>) -> Option<bo
 fn hold<'a>(nodes: &[NodeId], is_outdated: bool, ask: Ask<'a>) -> Result<Vec<HeldCheckpoint<'a>>> {
     parallel::map(nodes.to_vec(), nodes.len(), |node| {
         let mut held = HeldCheckpoint { node, listing: BackupRequest::Begin.send(node, ask)?, ask };
-        held.listing.census.iter_mut().for_each(|census| census.is_outdated = is_outdated);
+        held.listing.census.is_outdated = is_outdated;
         match held.listing.files.iter().find(|(path, _)| !layout::is_valid(path)) {
             Some((path, _)) => {
                 failed(format!("node {node} lists the unknown file {path:?}: use its version of klamm"))
@@ -112,18 +112,15 @@ pub(crate) fn capture<'a>(
 
 /// Releases the checkpoints without which the others still have every partition and the committed metadata.
 fn drop_redundant(held: &mut Vec<HeldCheckpoint<'_>>, preference: &NodePreference, committed: Offset) {
-    let all: Vec<&Census> = held.iter().filter_map(|checkpoint| checkpoint.listing.census.as_ref()).collect();
+    let all: Vec<&Census> = held.iter().map(|checkpoint| &checkpoint.listing.census).collect();
     let Some(newest) = coverage::newest(&all) else { return };
     let mut kept: BTreeSet<NodeId> = held.iter().map(|checkpoint| checkpoint.node).collect();
 
     // Damaged nodes are dropped first, and those whose files are already copied last.
     let mut candidates = Vec::from_iter(kept.clone());
-    let has_damage = |checkpoint: &&HeldCheckpoint<'_>| {
-        checkpoint.listing.census.as_ref().is_some_and(|census| census.has_damage)
-    };
     let damaged: Vec<_> = held
         .iter()
-        .filter(has_damage)
+        .filter(|checkpoint| checkpoint.listing.census.has_damage)
         .map(|checkpoint| checkpoint.node)
         .chain(preference.failed.iter().copied())
         .collect();
@@ -135,7 +132,7 @@ fn drop_redundant(held: &mut Vec<HeldCheckpoint<'_>>, preference: &NodePreferenc
         let rest = || {
             held.iter().filter(|checkpoint| checkpoint.node != candidate && kept.contains(&checkpoint.node))
         };
-        let copied: Vec<_> = rest().filter_map(|checkpoint| checkpoint.listing.census.as_ref()).collect();
+        let copied: Vec<_> = rest().map(|checkpoint| &checkpoint.listing.census).collect();
         if rest().any(|checkpoint| checkpoint.listing.metadata_offset >= committed)
             && newest.gaps(&copied).is_empty()
         {

@@ -21,7 +21,7 @@ use crate::layout::{self, OPTIONAL, SNAPSHOTS};
 use crate::lineage::Lineage;
 use crate::pauses::Pauses;
 use crate::wire::{BackupRequest, CHUNK_BYTES, Listing};
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::error::explain::unusable;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::platform::FileExt as _;
@@ -96,12 +96,12 @@ impl Drop for Checkpoint {
 
 fn remove(directory: &Path) {
     if let Err(error) = layout::remove(directory) {
-        klamm_base::warn!(directory = %directory.display(), %error, "cannot remove the checkpoint of a backup");
+        tracing::warn!(directory = %directory.display(), %error, "cannot remove the checkpoint of a backup");
     }
 }
 
 fn remote_url(config: &BrokerConfig) -> Option<String> {
-    let url = config.text(klamm_config::remote::URL)?;
+    let url = config.remote_url()?;
     match BucketLocation::parse(url).ok()?.directory() {
         Some(path) => Some(std::path::absolute(path).ok()?.to_str()?.to_owned()),
         None => Some(url.to_owned()),
@@ -202,7 +202,7 @@ impl Checkpoints {
         self.store.checkpoint(&checkpoint.directory)?;
         let census = Census::of(&image(), &self.logs, &BTreeSet::new()).since(&before);
         checkpoint.files = complete(data, &checkpoint.directory).map_err(|error| unusable(data, &error))?;
-        checkpoint.used_ms = self.clock.raw_monotonic_ms().into();
+        checkpoint.used_ms = self.clock.monotonic_ms().get().into();
 
         let cluster_id = self.store.properties().cluster_id.clone();
         let origins = checkpoint.origins(data, &census.directory_id);
@@ -218,12 +218,12 @@ impl Checkpoints {
             origins,
             lineage: Lineage::of(&image()),
             remote: remote_url(config),
-            census: Some(census),
+            census,
         };
 
         self.held.lock().insert(id, Arc::new(checkpoint));
         self.watch(id);
-        klamm_base::info!(checkpoint = id, bytes = listing.bytes(), "checkpoint for a backup created");
+        tracing::info!(checkpoint = id, bytes = listing.bytes(), "checkpoint for a backup created");
         json(&listing)
     }
 
@@ -236,7 +236,7 @@ impl Checkpoints {
                 IDLE_MS / 1_000
             ))
         })?;
-        checkpoint.used_ms.store(self.clock.raw_monotonic_ms(), Ordering::Relaxed);
+        checkpoint.used_ms.store(self.clock.monotonic_ms().get(), Ordering::Relaxed);
         Ok(checkpoint)
     }
 
@@ -266,7 +266,7 @@ impl Checkpoints {
         // The files are deleted outside the lock.
         let removed = self.held.lock().remove(&id);
         if removed.is_some() {
-            klamm_base::info!(checkpoint = id, reason, "checkpoint for a backup removed");
+            tracing::info!(checkpoint = id, reason, "checkpoint for a backup removed");
         }
     }
 

@@ -24,7 +24,7 @@ use klamm_base::process::streams;
 use klamm_base::process::{descriptors, local_path};
 use klamm_base::types::NodeId;
 use klamm_client::failure::Failure;
-use klamm_command::{Connect, Output, RunCommand, Subcommand, exit_by, print_padded, size};
+use klamm_command::{Connect, Output, RunCommand, Subcommand, exit_by, print_aligned, size};
 use klamm_remote::bucket::BucketLocation;
 
 const BACKUP: &str = "backup";
@@ -265,7 +265,7 @@ impl RunCommand for Backup {
                     inspect::list(&open()?, TierAccess { url: remote.as_deref(), instance_credentials })
                 };
                 let table = copying.supervise(work).await?;
-                print_padded(output, &table.columns, &table.rows)?;
+                print_aligned(output, &table.columns, &table.rows)?;
                 output.flush()?;
                 return Ok(write!(streams::stderr(), "{}", table.notes)?);
             }

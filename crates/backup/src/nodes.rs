@@ -20,8 +20,8 @@ const FENCING_TIMEOUT: Duration = Duration::from_secs(25);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
-/// Tells the cluster that a run begins, for the alert on runs that never succeed. Without a quorum, and on an earlier
-/// release, the run continues without that.
+/// Tells the cluster that a run begins, for the alert on runs that never succeed. Without a quorum, the run
+/// continues without that.
 pub(crate) async fn report_attempt(cluster: &Cluster) {
     let cluster = cluster.with_own_connections();
     let reporting = async {

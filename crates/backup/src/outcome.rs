@@ -13,7 +13,7 @@ use crate::retention;
 use crate::tiered::TieredLog;
 use crate::verdict::{BackupAssessment, BackupState};
 use klamm_base::process::shell;
-use klamm_command::{join, print_padded};
+use klamm_command::{join, print_aligned};
 use klamm_metadata::MetadataImage;
 use klamm_metadata::recover::ShortList;
 use klamm_remote::{DEFAULT_PARTITIONS, TOPIC as REMOTE_TOPIC};
@@ -241,7 +241,7 @@ fn print_bucket(output: Output<'_>, extension: &TierExtension, has_backup: bool)
         ]);
     }
     if !rows.is_empty() {
-        print_padded(output, &COLUMNS, &rows)?;
+        print_aligned(output, &COLUMNS, &rows)?;
     }
     for note in notes.values() {
         writeln!(output, "Warning: {note}.")?;

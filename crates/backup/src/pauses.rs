@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use klamm_base::clock::{Clock, MonotonicClock as _};
+use klamm_base::clock::Clock;
 use klamm_base::types::CLUSTER_METADATA_TOPIC_ID;
 use klamm_log::{AcknowledgementPause, LogManager};
 
@@ -27,10 +27,10 @@ impl Pauses {
         let timer = clock.clone();
         let began_ms = clock.monotonic_ms();
         tokio::spawn(async move {
-            timer.sleep_to(began_ms + PAUSE_MS_MAX).await;
+            timer.sleep_until(began_ms + PAUSE_MS_MAX).await;
             let Some(pauses) = pauses.upgrade() else { return };
             if pauses.lock().remove(&id).is_some() {
-                klamm_base::warn!("a backup did not end its pause of acknowledgements in time");
+                tracing::warn!("a backup did not end its pause of acknowledgements in time");
             }
         });
 

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::ops::Range;
 
 use klamm_base::types::{Offset, TopicPartition, is_internal_topic};
-use klamm_command::print_padded;
+use klamm_command::print_aligned;
 
 const COLUMNS: [(&str, usize); 5] = [("TOPIC", 5), ("PARTITION", 9), ("START", 5), ("END", 3), ("SOURCE", 0)];
 
@@ -45,7 +45,7 @@ pub fn print(output: &mut (dyn Write + Send), partitions: &[RestoredPartition]) 
         rows.push(row);
     }
     if !rows.is_empty() {
-        print_padded(output, &COLUMNS, &rows)?;
+        print_aligned(output, &COLUMNS, &rows)?;
     }
 
     let missing = partitions.iter().filter(|restored| restored.offsets.is_none()).count();

@@ -23,7 +23,7 @@ const REQUEST_BYTES_MAX: usize = 1 << 10;
 /// Sends a request to a node, and waits for the response.
 pub(crate) type Ask<'a> = &'a (dyn Fn(NodeId, BackupRequest) -> Result<Bytes> + Sync);
 
-/// Earlier releases know only `Begin`, `Read` and `End`.
+/// Request of `klamm backup` to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum BackupRequest {
@@ -75,33 +75,25 @@ pub fn reported_event(field: &[u8], image: &MetadataImage) -> Option<(&'static s
 }
 
 /// Contents of a checkpoint.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Listing {
     pub checkpoint: u64,
     pub cluster_id: String,
     /// Offset up to which the node had applied the metadata log.
     pub metadata_offset: Offset,
     /// The node's defaults for topics, as broker keys. Its configuration file is not in a checkpoint.
-    #[serde(default)]
     pub topic_defaults: BTreeMap<String, String>,
     /// True if the node serves a schema registry, which may not have created its topic yet.
-    #[serde(default)]
     pub has_registry: bool,
     /// Paths in a data directory, with their sizes.
     pub files: Vec<(String, u64)>,
     /// For each immutable file, its [origin](crate::manifest::ManifestFile::origin).
-    #[serde(default)]
     pub origins: BTreeMap<String, String>,
-    /// `None` from an earlier release.
-    #[serde(default)]
-    pub census: Option<Census>,
-    #[serde(default)]
+    pub census: Census,
     pub lineage: Lineage,
     /// The node's `--remote`, with an absolute path for a directory.
-    #[serde(default)]
     pub remote: Option<String>,
     /// True if RocksDB could not make hard links, and has copied the files.
-    #[serde(default)]
     pub is_copied: bool,
 }
 

@@ -17,7 +17,7 @@ use crate::report::{self, DRY_RUN, note, say};
 use crate::survey::{self, DescribedCluster, about, describe_cluster, is_too_new};
 use crate::throttle::Throttle;
 use crate::tiered;
-use klamm_base::error::{CONTROLLER_ID_NOT_REGISTERED, ErrorCode};
+use klamm_base::error::ErrorCode;
 use klamm_base::types::NodeId;
 use klamm_client::admin::configs::{ConfigResourceKind, alter};
 use klamm_client::admin::members::{FETCHES_WITHIN_MS, QuorumMembers};
@@ -372,7 +372,7 @@ impl DecommissionJob<'_> {
 
     async fn unregister_controller(&self) -> Result<(), Failure> {
         // Before metadata.version 4.4, the registration of a controller stays, and does no harm.
-        let harmless = [CONTROLLER_ID_NOT_REGISTERED, ErrorCode::UnsupportedVersion].map(Some);
+        let harmless = [ErrorCode::ControllerIdNotRegistered, ErrorCode::UnsupportedVersion].map(Some);
         match retry_through_failover(self.cluster, || unregister_controller(self.cluster, self.node)).await {
             Err(failure) if is_too_new(&failure) || harmless.contains(&failure.code()) => Ok(()),
             done => {

@@ -8,11 +8,11 @@ use indicatif::HumanBytes;
 use crate::plan::Move;
 use crate::report::say;
 use crate::survey::sizes;
+use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use klamm_base::types::NodeId;
 use klamm_client::admin::nodes;
 use klamm_client::cluster::Cluster;
 use klamm_command::{join, progress};
-use klamm_protocol::messages::describe_log_dirs::DescribableLogDirTopic;
 
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 /// Time without progress after which the user is told.
@@ -116,10 +116,10 @@ async fn measure(cluster: &Cluster, running: &[Move]) -> (u64, u64) {
 
     let mut replica_bytes = BTreeMap::new();
     for (id, topics) in partitions_by_broker {
-        let topics = topics.into_iter().map(|(topic, partitions)| DescribableLogDirTopic {
-            topic: topic.to_owned(),
-            partitions: partitions.into_iter().collect(),
-            ..DescribableLogDirTopic::default()
+        let topics = topics.into_iter().map(|(topic, partitions)| {
+            DescribableLogDirTopic::default()
+                .with_topic(klamm_client::text(topic).into())
+                .with_partitions(partitions.into_iter().collect())
         });
         // The mover reports a broker that is down.
         let directories = nodes::log_dirs(cluster, id, Some(topics.collect())).await.unwrap_or_default();

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::plan::{BalanceSnapshot, BalancedBroker, BalancedPartition, BrokerAvailability, Move, named};
 use crate::tiered::TIERED;
+use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicPartition};
 use klamm_client::ClientError;
@@ -14,7 +15,6 @@ use klamm_client::admin::reassignments::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
 use klamm_client::admin::{nodes, reassignments};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
-use klamm_protocol::messages::describe_log_dirs::DescribeLogDirsResult;
 
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 /// Number of topics in one DescribeConfigs request.

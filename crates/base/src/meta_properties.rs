@@ -18,7 +18,6 @@ pub const FORMAT: u32 = 3;
 const VERSION: &str = "1";
 pub const FILE: &str = "meta.properties";
 /// Property of a copy in `metadata.log.dir`: the directory with the data.
-#[doc(hidden)]
 pub const DATA_DIR: &str = "klamm.data.dir";
 
 /// Properties that only a formatted directory has.

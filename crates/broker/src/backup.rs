@@ -22,14 +22,14 @@ pub(super) async fn review_hold(handles: &BrokerHandles, data: &Path) {
     if let Some(hold) = Hold::pending(data, &image) {
         let needed = hold.needed(&image, &handles.logs, &config, handles.clock.now_ms());
         if let Err(error) = hold.replace(&handles.metadata, needed).await {
-            klamm_base::warn!(%error, release = RELEASE_RETENTION, "retention stays on hold for all restored topics");
+            tracing::warn!(%error, release = RELEASE_RETENTION, "retention stays on hold for all restored topics");
             return;
         }
     }
 
     Hold::finish(data);
     if handles.metadata.broker_config().held_topics().next().is_some() {
-        klamm_base::warn!(release = RELEASE_RETENTION, "retention is on hold, so restored topics grow");
+        tracing::warn!(release = RELEASE_RETENTION, "retention is on hold, so restored topics grow");
     }
 }
 

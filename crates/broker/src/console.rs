@@ -22,7 +22,7 @@ pub(super) fn hosts(console: Option<&PreparedConsole>, info: &NodeInfo, config: 
     hosts.extend(klamm_base::platform::host_name());
     let key = "klamm.http.trust.loopback";
     let skipped_login = (!config.layers.statics.contains_key(key)).then(Once::new);
-    Arc::new(Hosts { names: hosts, trusts_loopback: config.is_enabled(key), skipped_login })
+    Arc::new(Hosts { names: hosts, trusts_loopback: config.klamm_http_trust_loopback, skipped_login })
 }
 
 impl PreparedConsole {
@@ -39,7 +39,7 @@ impl PreparedConsole {
         let Self(ConsoleSettings { mode, .. }, registry) = self;
         let is_configured = mode.is_some() || registry.is_some();
         if info.listeners.is_empty() && is_configured {
-            klamm_base::warn!(
+            tracing::warn!(
                 "a dedicated controller has no console, so the --console options have no effect: open it on a broker"
             );
         }

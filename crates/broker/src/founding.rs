@@ -1,7 +1,7 @@
 //! Keeps a node with an empty data directory from founding a cluster, under `klamm.cluster.auto.create=false`.
 
 use super::settings::{DataDirectory, Settings};
-use klamm_base::clock::{Clock, MonotonicClock as _};
+use klamm_base::clock::Clock;
 use klamm_config::cluster::Controllers;
 use klamm_config::key::ConfigError;
 use klamm_server::node::StartError;
@@ -20,9 +20,9 @@ pub(super) async fn guard(settings: Settings, clock: &Clock) -> Result<Settings,
         let fix = format!(
             "in production, set {KEY}=false, so that a missing volume does not become an empty cluster"
         );
-        klamm_base::warn!(fix, "the data directory is empty, so this node may found a new cluster");
+        tracing::warn!(fix, "the data directory is empty, so this node may found a new cluster");
     }
-    if config.is_enabled(KEY) || !config.roles().controller {
+    if config.klamm_cluster_auto_create || !config.roles().controller {
         return Ok(settings);
     }
 
@@ -49,7 +49,7 @@ pub(super) async fn guard(settings: Settings, clock: &Clock) -> Result<Settings,
         }
         if !has_warned {
             has_warned = true;
-            klamm_base::warn!("waiting for an active controller, as {problem}");
+            tracing::warn!("waiting for an active controller, as {problem}");
         }
         clock.sleep_for(ROUND_MS).await;
     }

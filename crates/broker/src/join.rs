@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::settings::{DataDirectory, Settings};
-use klamm_base::clock::{Clock, MonotonicClock as _};
+use klamm_base::clock::Clock;
 use klamm_base::process::private;
 use klamm_base::types::NodeId;
 use klamm_config::BrokerConfig;
@@ -93,7 +93,7 @@ pub(super) async fn resolve(
     } else {
         settings.config
     };
-    klamm_base::info!(cluster = found.id, node = config.node_id, "joining cluster");
+    tracing::info!(cluster = found.id, node = config.node_id, "joining cluster");
     Ok(Settings {
         config,
         cluster_id: settings.cluster_id.or(Some(found.id)),
@@ -128,7 +128,7 @@ pub(super) fn record_controllers(directory: &Path, controllers: &Controllers) {
     }
     let text: String = servers.iter().map(|(host, port)| listener::host_port(host, *port) + "\n").collect();
     if let Err(error) = private::replace_file(&path, text.as_bytes()) {
-        klamm_base::warn!(%error, "cannot record the addresses of the controllers");
+        tracing::warn!(%error, "cannot record the addresses of the controllers");
     }
 }
 
@@ -156,7 +156,7 @@ pub(super) async fn record_voters(
             .await
         {
             Ok(Ok(written)) => recorded = written,
-            Ok(Err(error)) => klamm_base::warn!(%error, "cannot record the addresses of the voters"),
+            Ok(Err(error)) => tracing::warn!(%error, "cannot record the addresses of the voters"),
             Err(_) => return,
         }
     }
@@ -197,7 +197,7 @@ async fn check_not_at_voter(
             "{problem}. Mount that node's volume, or choose another address. If its data is lost, replace it with --override node.id={id}"
         )));
     }
-    klamm_base::warn!("{problem}, which counts toward the majority until you run: klamm decommission {id}");
+    tracing::warn!("{problem}, which counts toward the majority until you run: klamm decommission {id}");
     Ok(())
 }
 
@@ -221,7 +221,7 @@ pub(super) fn warn_without_voters(handles: &BrokerHandles) {
     let config = handles.metadata.broker_config();
     let status = handles.metadata.quorum().status();
     if config.roles().controller && status.is_some_and(|status| status.voters == 0 && status.log_end > 0) {
-        klamm_base::warn!(
+        tracing::warn!(
             "this controller cannot vote: its metadata log has a static quorum (kraft.version 0), and \
              controller.quorum.voters is not set. If it is one of the voters, set that key again, and keep it until \
              klamm features upgrade --feature kraft.version=1 has succeeded"
@@ -235,7 +235,7 @@ pub(super) fn warn_of_other_voters(handles: &BrokerHandles) {
     if let Some(status) = handles.metadata.quorum().status()
         && let Some(warning) = other_voters(&config, status.voters)
     {
-        klamm_base::warn!("{warning}");
+        tracing::warn!("{warning}");
     }
 }
 

@@ -91,11 +91,6 @@ impl Broker {
         self.kafka[0]
     }
 
-    /// Address of the HTTP server, unless it is off.
-    pub fn admin_addr(&self) -> Option<SocketAddr> {
-        self.admin
-    }
-
     /// Applies a seed file as this node's own principal.
     async fn seed(&self, file: &Path) -> Result<(), ConfigError> {
         topics::wait_for_brokers(&self.handles).await;
@@ -113,7 +108,7 @@ impl Broker {
             ConfigError(format!("--seed: {failure}{}", if is_restricted { &hint } else { "" }))
         })?;
         grants::record_seed(&self.handles, plan).await;
-        klamm_base::info!(file = %file.display(), %filled, "cluster filled");
+        tracing::info!(file = %file.display(), %filled, "cluster filled");
         Ok(())
     }
 
@@ -144,24 +139,12 @@ impl Broker {
 
     /// Line for standard output that names the addresses and the data directory.
     pub fn ready_line(&self) -> String {
-        self.ready_line_with(&self.registry_field())
-    }
-
-    /// Ready line for a schema registry that only `--lab` implies. Its field comes last, as scripts that did not ask for
-    /// it read the others by position.
-    pub fn ready_line_with_implied_registry(&self) -> String {
-        [self.ready_line_with(""), self.registry_field()].concat()
-    }
-
-    fn registry_field(&self) -> String {
-        self.handles.schemas.url().map(|url| format!(" schema-registry={url}")).unwrap_or_default()
-    }
-
-    fn ready_line_with(&self, registry: &str) -> String {
         let milliseconds = self.started_in.as_millis();
         let kafka = self.kafka_addr();
         let data = self.data.display();
         let admin = self.admin.map(|address| format!(" admin=http://{address}")).unwrap_or_default();
+        let registry =
+            self.handles.schemas.url().map(|url| format!(" schema-registry={url}")).unwrap_or_default();
         format!("klamm ready: kafka={kafka}{admin}{registry} data={data} in {milliseconds} ms")
     }
 
@@ -210,7 +193,7 @@ async fn close(store: Store) {
         Ok(Err(error)) => error.to_string(),
         Err(error) => error.to_string(),
     };
-    klamm_base::warn!(error = failure, "cannot flush store, the next startup will replay the WAL");
+    tracing::warn!(error = failure, "cannot flush store, the next startup will replay the WAL");
 }
 
 #[cfg(test)]

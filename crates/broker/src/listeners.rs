@@ -72,7 +72,7 @@ pub(super) async fn bind_admin(
         AdminListen::At(host, port) => bind_one(&host, port, options).await.map(Some),
         AdminListen::Default => match bind_one(host, port, options).await {
             Err(StartError::Bind { address, error }) if error.kind() == ErrorKind::AddrInUse => {
-                klamm_base::warn!("{address} is in use, serving metrics and health on a free port");
+                tracing::warn!("{address} is in use, serving metrics and health on a free port");
                 bind_one(host, 0, options).await.map(Some)
             }
             bound => bound.map(Some),
@@ -357,7 +357,7 @@ pub(super) fn serve(
         count if count == bound.len() => (connections, 0),
         _ => (connections / 8, connections - connections / 8),
     };
-    klamm_base::debug!(open_files = descriptors.limit, connections, "connection limit");
+    tracing::debug!(open_files = descriptors.limit, connections, "connection limit");
 
     let options = NetOptions {
         request_bytes_max: usize::try_from(config.socket_request_max_bytes).unwrap_or(0),

@@ -18,7 +18,7 @@ pub(crate) fn requests(config: &BrokerConfig) -> RequestMemory {
         Some(limit) if bytes <= 0 => {
             return RequestMemory::by_default((limit / REQUESTS_DIVISOR).cast_signed());
         }
-        Some(limit) if bytes.unsigned_abs() > limit / 4 => klamm_base::warn!(
+        Some(limit) if bytes.unsigned_abs() > limit / 4 => tracing::warn!(
             key = "queued.max.request.bytes",
             memory_limit = limit,
             "requests may exhaust the memory: remove the key, or lower it and socket.request.max.bytes to a quarter of the limit"
@@ -29,9 +29,9 @@ pub(crate) fn requests(config: &BrokerConfig) -> RequestMemory {
 }
 
 pub(crate) fn write_buffer(config: &BrokerConfig, is_in_memory: bool) -> Result<u64, ConfigError> {
-    let configured = config.number(KEY);
+    let configured = config.klamm_log_write_buffer_bytes;
     if is_in_memory && configured.is_some() {
-        klamm_base::warn!(key = KEY, "key has no effect, as this broker keeps its data in memory");
+        tracing::warn!(key = KEY, "key has no effect, as this broker keeps its data in memory");
     }
     bytes(configured, memory_limit())
 }

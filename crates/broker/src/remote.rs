@@ -6,7 +6,6 @@ use tokio_util::task::TaskTracker;
 
 use super::LocalNode;
 use klamm_base::clock::Clock;
-use klamm_config::remote::URL;
 use klamm_config::{BrokerConfig, ConfigError, unused};
 use klamm_remote::bucket::{Bucket, BucketLocation, process_variables};
 use klamm_remote::{RemoteStorage, TierHost, TopicSettings};
@@ -26,13 +25,13 @@ impl PreparedRemoteStorage {
     /// Returns `None` for a node without tiered storage.
     ///
     /// # Errors
-    /// `--remote` cannot be used. The keys of Kafka's plugins only cause a warning, as released versions start with them.
+    /// `--remote` cannot be used. The keys of Kafka's plugins only cause a warning, so that its configuration starts.
     /// Tiered topics then keep their records on the local disk, and the node reports that as a problem.
     pub(super) fn new(config: &BrokerConfig, is_in_lab: bool) -> Result<Option<Self>, ConfigError> {
         match Self::checked(config, is_in_lab) {
-            Err(error) if config.text(URL).is_some() => Err(ConfigError(format!("--remote: {error}"))),
+            Err(error) if config.remote_url().is_some() => Err(ConfigError(format!("--remote: {error}"))),
             Err(error) => {
-                klamm_base::warn!("tiered storage is disabled: {error}");
+                tracing::warn!("tiered storage is disabled: {error}");
                 Ok(None)
             }
             prepared => prepared,
@@ -47,12 +46,15 @@ impl PreparedRemoteStorage {
         }
         location.check(&process_variables())?;
         let topic = TopicSettings::of(config)?;
-        for (prefix, keys) in [("storage", &location.unused), ("metadata", &topic.unused)] {
-            let prefix = config.text(&format!("remote.log.{prefix}.manager.impl.prefix")).unwrap_or_default();
+        for (prefix, keys) in [
+            (&config.remote_log_storage_manager_impl_prefix, &location.unused),
+            (&config.remote_log_metadata_manager_impl_prefix, &topic.unused),
+        ] {
+            let prefix = prefix.as_deref().unwrap_or_default();
             let names: Vec<String> = keys.iter().map(|key| format!("{prefix}{key}")).collect();
             if !names.is_empty() {
                 let names: Vec<&str> = names.iter().map(String::as_str).collect();
-                klamm_base::warn!("{}", unused::no_effect(&names, "klamm's tiered storage is built in"));
+                tracing::warn!("{}", unused::no_effect(&names, "klamm's tiered storage is built in"));
             }
         }
         Ok(Some(Self { location, topic }))
@@ -69,7 +71,7 @@ impl OpenedBucket {
     /// Must precede the first round of retention.
     pub(super) fn run(self, handles: &Arc<BrokerHandles>, node: &LocalNode, tasks: &TaskTracker) {
         let Self(bucket, topic) = self;
-        klamm_base::info!(url = bucket.url(), "tiered storage");
+        tracing::info!(url = bucket.url(), "tiered storage");
         let host = TierHost {
             metadata: Arc::clone(&handles.metadata),
             logs: Arc::clone(&handles.logs),
@@ -92,7 +94,7 @@ impl OpenedBucket {
 /// The broker starts anyway: it can serve the other topics, and its vote may be needed.
 pub(super) fn warn_if_missing(handles: &BrokerHandles) {
     if problems::lacks_tiered_storage(handles) {
-        klamm_base::warn!(
+        tracing::warn!(
             "the cluster has tiered topics, whose replicas this broker cannot take: restart it with the --remote of the other nodes"
         );
     }

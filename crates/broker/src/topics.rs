@@ -46,7 +46,7 @@ pub(super) async fn create_in_cluster(
         topics.iter().all(|topic| !is_missing(image, topic) || replicas(topic, default) <= brokers)
     };
     if !has_enough(&handles.metadata.image()) {
-        klamm_base::info!("waiting for more brokers to create the initial topics");
+        tracing::info!("waiting for more brokers to create the initial topics");
         handles.metadata.wait_until(&handles.clock, BROKERS_TIMEOUT_MS, has_enough).await;
     }
 
@@ -55,7 +55,7 @@ pub(super) async fn create_in_cluster(
         if let Some(asked) = limit_replicas(topic, default, image.brokers.len()) {
             let replicas = topic.replication_factor;
             let topic = &topic.name;
-            klamm_base::warn!(%topic, asked, replicas, "too few brokers for the replication factor of a topic");
+            tracing::warn!(%topic, asked, replicas, "too few brokers for the replication factor of a topic");
         }
     }
     create(handles, topics).await
@@ -71,9 +71,9 @@ pub(super) async fn wait_for_brokers(handles: &BrokerHandles) {
     if has_enough(&handles.metadata.image()) {
         return;
     }
-    klamm_base::info!(expected, "waiting for more brokers to apply the seed");
+    tracing::info!(expected, "waiting for more brokers to apply the seed");
     if !handles.metadata.wait_until(&handles.clock, BROKERS_TIMEOUT_MS, has_enough).await {
-        klamm_base::warn!(expected, "seeding with too few brokers: new topics may get fewer replicas");
+        tracing::warn!(expected, "seeding with too few brokers: new topics may get fewer replicas");
     }
 }
 

@@ -14,7 +14,7 @@ use super::peer::{PeerOptions, Traffic};
 use super::security::{PeerStream, invalid, invalid_length, tls_failure};
 use super::versions::{self, Reply, Versions};
 use super::{Address, ClientError, is_denial};
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::MonotonicMs;
 use klamm_protocol::header::{API_VERSIONS, decode_response_header, encode_request_header};
 use klamm_protocol::messages::{ApiVersionsRequest, Body as _};
 
@@ -66,7 +66,7 @@ pub(crate) async fn connect(
     let deadline_ms = options.clock.monotonic_ms() + options.connect_timeout_ms;
     tokio::select! {
         secured = options.security.secure(stream, address, options) => secured,
-        () = options.clock.sleep_to(deadline_ms) => {
+        () = options.clock.sleep_until(deadline_ms) => {
             Err(io::Error::new(io::ErrorKind::TimedOut, "handshake or authentication timed out"))
         }
     }
@@ -77,7 +77,7 @@ async fn dial(address: &Address, options: &PeerOptions) -> io::Result<TcpStream>
     let deadline_ms = options.clock.monotonic_ms() + options.connect_timeout_ms;
     let stream = tokio::select! {
         stream = TcpStream::connect((&*address.host, address.port)) => stream?,
-        () = options.clock.sleep_to(deadline_ms) => {
+        () = options.clock.sleep_until(deadline_ms) => {
             return Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out"));
         }
     };
@@ -385,7 +385,7 @@ async fn next(calls: Option<&mut mpsc::Receiver<PeerCall>>) -> Option<PeerCall> 
 
 async fn expired(clock: &klamm_base::clock::Clock, at_ms: Option<MonotonicMs>) {
     match at_ms {
-        Some(at_ms) => clock.sleep_to(at_ms).await,
+        Some(at_ms) => clock.sleep_until(at_ms).await,
         None => std::future::pending().await,
     }
 }

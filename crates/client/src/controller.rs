@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::{Address, ClientError, Peer, PeerOptions};
-use klamm_base::clock::{Clock, MonotonicClock as _};
+use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_protocol::header::RequestHeader;
 use klamm_protocol::messages::*;
@@ -213,7 +213,7 @@ impl ControllerChannel {
             };
             tokio::select! {
                 () = changed(&mut active, &controller) => {}
-                () = clock.sleep_to(retry_at_ms) => {}
+                () = clock.sleep_until(retry_at_ms) => {}
             }
         }
     }

@@ -12,9 +12,7 @@ use bytes::Bytes;
 use super::security::failed;
 use super::transport::Duplex;
 use super::{PeerOptions, login, versions_request};
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::ErrorCode;
-use klamm_protocol::messages::ApiVersionsRequest;
 use klamm_security::principal::Principal;
 
 /// Tag of the field, far from those that Apache Kafka assigns.
@@ -47,12 +45,11 @@ pub async fn impersonate(
     options: &PeerOptions,
 ) -> io::Result<()> {
     let field = encode(principal, host);
-    let request =
-        ApiVersionsRequest { unknown_tagged_fields: vec![(TAG.into(), field.clone())], ..versions_request() };
+    let request = versions_request().with_unknown_tagged_field(TAG.into(), field.clone());
     let deadline_ms = options.clock.monotonic_ms() + options.connect_timeout_ms;
     let response = tokio::select! {
         response = login::call(stream, &request, VERSION, &options.client_id) => response?,
-        () = options.clock.sleep_to(deadline_ms) => {
+        () = options.clock.sleep_until(deadline_ms) => {
             return Err(io::Error::new(io::ErrorKind::TimedOut, "impersonation timed out"));
         }
     };

@@ -69,11 +69,11 @@ fn options() -> PeerOptions {
 }
 
 fn heartbeat(broker_id: i32) -> BrokerHeartbeatRequest {
-    BrokerHeartbeatRequest { broker_id, ..Default::default() }
+    BrokerHeartbeatRequest::default().with_broker_id(broker_id.into())
 }
 
 fn answered(error_code: i16) -> BrokerHeartbeatResponse {
-    BrokerHeartbeatResponse { error_code, ..Default::default() }
+    BrokerHeartbeatResponse::default().with_error_code(error_code)
 }
 
 /// Starts a call while the test acts as the server.

@@ -24,11 +24,9 @@ impl Versions {
 
 /// Request for the API versions, the first one on a connection.
 pub fn versions_request() -> ApiVersionsRequest {
-    ApiVersionsRequest {
-        client_software_name: "klamm".to_owned(),
-        client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
-        ..ApiVersionsRequest::default()
-    }
+    ApiVersionsRequest::default()
+        .with_client_software_name("klamm".into())
+        .with_client_software_version(env!("CARGO_PKG_VERSION").to_owned().into())
 }
 
 /// Response to [`versions_request`].

@@ -168,7 +168,7 @@ impl Visit {
 
     /// Responds to an action that succeeded: with its result as JSON, or with the page to go to.
     pub(crate) fn finish(&self, done: DoneNotice, path: &str, result: Value) -> Response {
-        klamm_base::info!(
+        tracing::info!(
             user = self.session.user(),
             path = self.path,
             topic = self.form.get("topic"),

@@ -5,8 +5,8 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use klamm_base::error;
 use parking_lot::{Mutex, MutexGuard};
+use tracing::error;
 
 use super::group::timeline::TimelineStep;
 use super::{Coordinator, CoordinatorCore, CoordinatorJournal, LoadedCore, PendingCommit, load};
@@ -439,7 +439,7 @@ fn run_effects(effects: Vec<Box<dyn FnOnce() + Send>>) {
 fn report_append_error(partition: &Partition, error: &ApiError) -> ErrorCode {
     // A leader change or a shutdown is not a failure: clients retry at the next coordinator.
     if is_resignation(error.code) {
-        klamm_base::debug!(partition = partition.name(), %error, "coordinator append abandoned");
+        tracing::debug!(partition = partition.name(), %error, "coordinator append abandoned");
     } else {
         error!(partition = partition.name(), %error, "coordinator append failed");
     }

@@ -503,7 +503,7 @@ impl<C: PersistentCore> Coordinator<C> {
             runtimes.iter().map(|runtime| runtime.update(&self.clock, decide.clone())).collect();
         for code in join_all(updates).await.into_iter().filter_map(Result::err) {
             if code != ErrorCode::NotCoordinator {
-                klamm_base::warn!(%code, "cannot apply a metadata change to a coordinator");
+                tracing::warn!(%code, "cannot apply a metadata change to a coordinator");
             }
         }
     }

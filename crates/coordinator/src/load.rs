@@ -8,7 +8,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use klamm_base::{debug, warn};
+use tracing::{debug, warn};
 
 use super::journal::{CoordinatorLogRecord, CoordinatorRecordError, PartitionJournal, PersistentCore};
 use super::{CoordinatorCore, LoadedCore};

@@ -15,16 +15,17 @@ use std::any::Any;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
-use klamm_base::{error, info_if, warn};
+use klamm_base::info_if;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
+use tracing::{error, warn};
 
 use super::timers::TimerQueue;
 use super::{
     CoordinatorCore, CoordinatorJournal, Decision, LoadedCore, PendingCommit, RecentTimes, RequestId,
     ResponseToken, TimerChange, TimerKind,
 };
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs, VirtualClock, VirtualClockReading};
+use klamm_base::clock::{Clock, MonotonicMs, VirtualClock, VirtualClockReading};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TimestampMs;
 
@@ -279,7 +280,7 @@ impl<C: CoordinatorCore> RuntimeTask<C> {
             let mut loading = tokio::task::spawn_blocking(move || journal.load());
             let clock = self.clock.real_clock().clone();
             let began_ms = clock.monotonic_ms();
-            let timeout = clock.sleep_to(began_ms + LOAD_WAIT_MS);
+            let timeout = clock.sleep_until(began_ms + LOAD_WAIT_MS);
             let loaded = tokio::select! {
                 biased;
                 () = self.stopped.cancelled() => return None,
@@ -364,8 +365,8 @@ impl<C: CoordinatorCore> RuntimeTask<C> {
                         return ServeStopReason::Closed;
                     }
                 }
-                () = self.clock.sleep_until_next(timer_ms.get(), periodic_ms.get()), if has_timer => {}
-                () = real_clock.sleep_to(timeout_ms.unwrap_or(MonotonicMs::MAX)), if timeout_ms.is_some() => {}
+                () = self.clock.sleep_until_next(timer_ms, periodic_ms), if has_timer => {}
+                () = real_clock.sleep_until(timeout_ms.unwrap_or(MonotonicMs::MAX)), if timeout_ms.is_some() => {}
             }
 
             let now = self.clock.read();
@@ -393,7 +394,7 @@ fn change_timer<C: CoordinatorCore>(
         TimerChange::Arm { timer, deadline_ms } => {
             let left_ms = deadline_ms.saturating_sub(now.wall_ms);
             let start_ms = now.skips_until_ms.filter(|_| C::kind(&timer) == TimerKind::Client);
-            timers.arm(timer, MonotonicMs::new(start_ms.unwrap_or(now.steady_ms)) + left_ms);
+            timers.arm(timer, start_ms.unwrap_or(now.monotonic_ms) + left_ms);
         }
         TimerChange::Cancel { timer } => timers.cancel(&timer),
     }
@@ -490,10 +491,10 @@ impl<C: CoordinatorCore> RunningCore<C> {
             self.timers.postpone(jumped_ms, |timer| C::kind(timer) == TimerKind::Client);
         }
 
-        while let Some(timer) = self.timers.pop_due(MonotonicMs::new(now.steady_ms)) {
+        while let Some(timer) = self.timers.pop_due(now.monotonic_ms) {
             let decision = self.core.expire(now.wall_ms, &timer);
             if self.journal.check(&decision.events).is_err() {
-                self.timers.arm(timer, MonotonicMs::new(now.steady_ms) + REFUSED_TIMER_DELAY_MS);
+                self.timers.arm(timer, now.monotonic_ms + REFUSED_TIMER_DELAY_MS);
                 continue;
             }
             self.replay(now, decision);
@@ -603,7 +604,7 @@ impl<C: CoordinatorCore> RunningCore<C> {
             let result = tokio::select! {
                 biased;
                 result = first.pending => result,
-                () = self.clock.real_clock().sleep_to(first.deadline_ms) => Err(ErrorCode::CoordinatorNotAvailable),
+                () = self.clock.real_clock().sleep_until(first.deadline_ms) => Err(ErrorCode::CoordinatorNotAvailable),
             };
             // After one failure, the later appends fail too.
             self.failed = self.failed.or(result.err());

@@ -8,9 +8,9 @@ use crate::source::{METADATA_LOG, metadata_end, read_owner, zookeeper_mode};
 use crate::target::{BESIDE_KAFKA, COPIED, ImportOrigin, StaticQuorum, UNFINISHED, exists, ran_again};
 use crate::text::DirectoryOwner;
 use crate::{Interrupt, import};
-use klamm_base::{info, warn};
 use klamm_config::meta_properties::{self, FILE};
 use klamm_quorum::offline::OfflineLog;
+use tracing::{info, warn};
 
 /// Variable that requests an import.
 pub const VARIABLE: &str = "KLAMM_IMPORT";

@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use crate::error::{At as _, ImportError};
-use klamm_base::warn;
+use tracing::warn;
 
 /// File in the data directory, with a warning on each line.
 pub(crate) const FILE: &str = "import-warnings.txt";

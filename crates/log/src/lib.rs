@@ -83,15 +83,12 @@ mod waiters;
 mod walk;
 mod watch;
 
-#[doc(hidden)]
 pub use budget::ReadBudget;
 pub use cleaner::{CleanerMetrics, CleanerSettings};
 pub use damage::LogDamage;
-#[doc(hidden)]
 pub use gaps::CompactionInfo;
 pub use import::{LogHistory, LogImport};
 pub use klamm_storage::{FilePart, GroupCommit, WriteBatch};
-#[doc(hidden)]
 pub use large_batches::{BatchLease, LargeBatches, LargeRead, LeasedRead};
 pub use leadership::{
     ANY_BROKER_EPOCH, BrokerStatus, FollowerFetch, IsrAccepted, IsrMember, IsrOutcome, IsrProposal,
@@ -99,7 +96,6 @@ pub use leadership::{
 };
 pub use manager::retention::RetentionClock;
 pub use manager::{LogManager, LogSettings};
-#[doc(hidden)]
 pub use memory_pool::{MemoryPool, MemoryReservation};
 pub use partition::Partition;
 pub use partition::follow::LeaderResponse;

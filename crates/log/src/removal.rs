@@ -94,14 +94,14 @@ impl RemovalGate {
         let reason = reason.name();
         match removed {
             RemovalTarget::Records(offsets) if is_compaction => {
-                klamm_base::info!(partition, ?offsets, reason, "deleting superseded records")
+                tracing::info!(partition, ?offsets, reason, "deleting superseded records")
             }
-            RemovalTarget::Log(offsets) => klamm_base::info!(partition, ?offsets, reason, "deleting log"),
+            RemovalTarget::Log(offsets) => tracing::info!(partition, ?offsets, reason, "deleting log"),
             RemovalTarget::Records(offsets) => {
-                klamm_base::info!(partition, ?offsets, reason, "deleting records")
+                tracing::info!(partition, ?offsets, reason, "deleting records")
             }
             RemovalTarget::Segment(segment) => {
-                klamm_base::info!(partition, segment, reason, "deleting remote segment")
+                tracing::info!(partition, segment, reason, "deleting remote segment")
             }
         }
         RemovalPermit(())

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use klamm_base::types::{Offset, PartitionId};
 use klamm_config::TopicConfig;
 use klamm_config::schemas::SchemaValidation;
-use klamm_config::topic::is_restoring;
 use klamm_protocol::compression::Compression;
 
 /// Settings of a topic that its logs use.
@@ -81,11 +80,11 @@ impl From<&TopicConfig> for LogConfig {
             min_insync_replicas: config.min_insync_replicas,
             flush_messages: config.flush_messages,
             flush_ms: config.flush_ms,
-            schema_validation: SchemaValidation::of(&config.layers.resource).map(Arc::new),
+            schema_validation: SchemaValidation::of(config).map(Arc::new),
             is_restoring: false,
         };
 
-        if is_restoring(&config.layers.resource) { log.for_restore() } else { log }
+        if config.klamm_restore_source.is_empty() { log } else { log.for_restore() }
     }
 }
 

@@ -11,9 +11,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use klamm_base::{debug, error};
 use rand::rngs::StdRng;
 use tokio::sync::{mpsc, oneshot, watch};
+use tracing::{debug, error};
 
 use super::command::BrokerRegistrationCommand;
 use super::controller::{
@@ -25,7 +25,7 @@ use super::handle::MetadataContext;
 use super::image::MetadataImage;
 use super::start::{self, NodeRegistration};
 use super::unclean_elections;
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
 use klamm_base::types::Offset;
 use klamm_quorum::QuorumHandle;
@@ -180,7 +180,7 @@ impl ControllerTask {
                 .leading
                 .as_ref()
                 .and_then(|leading| next_deadline_ms(&leading.appended_image, &leading.soft));
-            let due = self.clock.sleep_to(deadline_ms.map_or(MonotonicMs::MAX, MonotonicMs::new));
+            let due = self.clock.sleep_until(deadline_ms.map_or(MonotonicMs::MAX, MonotonicMs::new));
             tokio::select! {
                 biased;
                 changed = self.progress.changed() => match changed {
@@ -243,7 +243,7 @@ impl ControllerTask {
         let registration = self.registration.take();
         let is_startup = registration.is_some();
         let mut soft =
-            ControllerSoftState::activate(&lead.image, &self.settings, self.clock.raw_monotonic_ms());
+            ControllerSoftState::activate(&lead.image, &self.settings, self.clock.monotonic_ms().get());
         let activated = start::activate(self, &lead, &mut soft, registration.as_ref());
         self.leading = Some(ActiveControllerState::new(lead, soft));
 
@@ -301,7 +301,7 @@ impl ControllerTask {
     fn context(&mut self) -> Option<DecisionContext<'_>> {
         let Self { leading, settings, random, clock, .. } = self;
         let ActiveControllerState { appended_image, next_offset, soft, .. } = leading.as_mut()?;
-        let now_ms = clock.raw_monotonic_ms();
+        let now_ms = clock.monotonic_ms().get();
         Some(DecisionContext {
             image: appended_image,
             next_offset: *next_offset,

@@ -4,12 +4,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use klamm_base::debug;
 use klamm_records::features::{FeatureRange, KRAFT_VERSION, supported};
 use parking_lot::Mutex;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use tokio::sync::{SetOnce, mpsc, oneshot, watch};
+use tracing::debug;
 use uuid::Uuid;
 
 use super::active::{ControllerCommand, ControllerJob, ControllerResponder, ControllerTask};
@@ -33,7 +33,7 @@ use super::rollback::RollbackCheck;
 use super::snapshot::SnapshotSchedule;
 use super::start::{BootState, NodeRegistration, log_config, quorum_config};
 use super::status::{MetadataCounters, MetadataStatus};
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
 use klamm_base::types::{
     CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, LeaderEpoch, NodeId, Offset, ProducerId,
@@ -388,7 +388,6 @@ impl MetadataHandle {
     }
 
     /// Broker epoch of this process; `None` while the image lacks its registration.
-    #[doc(hidden)]
     pub fn own_epoch(&self) -> Option<OwnEpoch> {
         OwnEpoch::in_image(&self.image(), self.node_id(), self.incarnation_id())
     }
@@ -618,7 +617,7 @@ impl MetadataHandle {
         // Ends with the last publication.
         let _ = self.shared.wait_until_applied(Offset::MAX).await;
         if let Err(error) = self.boot.close(&self.store, self.own_epoch().map(OwnEpoch::get)).await {
-            klamm_base::warn!(%error, "cannot mark the shutdown as clean");
+            tracing::warn!(%error, "cannot mark the shutdown as clean");
         }
 
         // Some listeners refer to this value, which would keep the store and its directory open.
@@ -718,12 +717,12 @@ where
 /// Logs a start after a restore, or after a shutdown in which replicas may have lost records.
 fn log_kind_of_start(boot: &BootState, logs: &LogManager) {
     if boot.is_restored {
-        klamm_base::info!("first start after a restore");
+        tracing::info!("first start after a restore");
     } else if !boot.kept_everything()
         && logs.all().iter().any(|log| log.topic_id() != CLUSTER_METADATA_TOPIC_ID)
     {
         let effect = "other replicas take over; records that no other replica has may be lost";
-        klamm_base::warn!(effect, "unclean shutdown, the latest writes may be missing");
+        tracing::warn!(effect, "unclean shutdown, the latest writes may be missing");
     }
 }
 

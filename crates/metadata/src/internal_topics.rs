@@ -4,7 +4,6 @@ use crate::MetadataHandle;
 use klamm_config::BrokerConfig;
 
 /// Time that a node waits for the other brokers of a new cluster, which start at about the same time.
-#[doc(hidden)]
 pub const BROKERS_TIMEOUT_MS: i64 = 30_000;
 
 /// Brokers that a node still waits for, this long after it has found its quorum.
@@ -16,7 +15,6 @@ fn awaited_brokers(config: &BrokerConfig, waited_ms: i64) -> usize {
 impl MetadataHandle {
     /// Brokers that an internal topic is sized for. It keeps its replicas for good, so fenced, stopping and cordoned brokers count,
     /// and in a new cluster that is configured to be durable, those that have not registered yet.
-    #[doc(hidden)]
     pub fn expected_brokers(&self) -> usize {
         let awaited = if self.quorum().is_only_voter() {
             0
@@ -27,11 +25,10 @@ impl MetadataHandle {
     }
 
     /// Warns if a new internal topic has fewer replicas than ordinary topics get, up to three.
-    #[doc(hidden)]
     pub fn warn_of_few_replicas(&self, topic: &str, replicas: i16) {
         if (1..self.broker_config().default_replication_factor.min(3)).contains(&replicas.into()) {
             let advice = "once all nodes have joined, run klamm rebalance --replication-factor 3";
-            klamm_base::warn!(
+            tracing::warn!(
                 topic,
                 replicas,
                 advice,

@@ -37,7 +37,6 @@ pub mod unclean_elections;
 
 pub use handle::{MetadataHandle, MetadataOptions};
 pub use image::{ConfigResource, MetadataImage, PartitionImage, ResourceType, TopicImage};
-#[doc(hidden)]
 pub use internal_topics::BROKERS_TIMEOUT_MS;
 pub use own_epoch::OwnEpoch;
 pub use publisher::{ImageListener, ReplicaListener};

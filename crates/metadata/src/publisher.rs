@@ -31,7 +31,6 @@ pub trait ImageListener: Send + Sync {
 /// Listener for role changes of this node's replicas, before clients see the image. Its calls may block on the disk.
 pub trait ReplicaListener: Send + Sync {
     /// Called first for each image, with the epoch that this process has in it.
-    #[doc(hidden)]
     fn set_own_epoch(&self, _epoch: Option<OwnEpoch>) {}
 
     /// Called before the partitions of these topics get new leaders. After the return, no record of a former leader
@@ -80,7 +79,7 @@ impl LogPublisher {
         self.logs.set_cleaner_settings(CleanerSettings::from(config));
         self.logs.set_producer_id_expiration(config.producer_id_expiration_ms.into());
         self.logs.set_held_topics(config.held_topics().map(str::to_owned).collect());
-        self.logs.set_preserve_ms(config.number("klamm.log.preserve.ms").unwrap_or(i64::MAX));
+        self.logs.set_preserve_ms(config.klamm_log_preserve_ms);
     }
 
     /// Applies changes that must precede the publication: creates logs, and assigns their roles.
@@ -194,7 +193,7 @@ impl LogPublisher {
         }
 
         let effect = "they are copied again before they rejoin the ISR";
-        klamm_base::warn!(partitions = %ShortList(&names), effect, "replicas may have missed tombstones");
+        tracing::warn!(partitions = %ShortList(&names), effect, "replicas may have missed tombstones");
         self.logs.store().commit_blocking(WriteBatch::new(), Durability::Disk).is_ok()
     }
 
@@ -331,7 +330,7 @@ pub(crate) fn broker_config(image: &MetadataImage, fixed: &BrokerConfig, node_id
     let own_values = dynamic_values(image, &ConfigResource::broker(node_id), fixed);
     let (config, errors) = fixed.with_stored(&cluster_values, &own_values);
     for error in errors {
-        klamm_base::warn!(%error, "invalid stored configuration ignored");
+        tracing::warn!(%error, "invalid stored configuration ignored");
     }
     config
 }

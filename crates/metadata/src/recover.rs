@@ -103,19 +103,16 @@ impl SingleNodeRecovery {
     }
 
     /// Returns the metadata as the node has it.
-    #[doc(hidden)]
     pub fn original_image(&self) -> &MetadataImage {
         &self.original_image
     }
 
     /// Returns the metadata of the new cluster.
-    #[doc(hidden)]
     pub fn image(&self) -> &MetadataImage {
         &self.image
     }
 
     /// Returns the node's logs.
-    #[doc(hidden)]
     pub fn logs(&self) -> &Arc<LogManager> {
         self.log.logs()
     }
@@ -129,7 +126,6 @@ impl SingleNodeRecovery {
     ///
     /// # Errors
     /// Returns an error if the metadata rejects them.
-    #[doc(hidden)]
     pub fn add_defaults(
         &mut self,
         defaults: &BTreeMap<String, String>,
@@ -148,14 +144,12 @@ impl SingleNodeRecovery {
     }
 }
 
-#[doc(hidden)]
 pub use crate::start::mark_restored;
 
 /// Sets those of these broker keys for the whole cluster that it does not set yet, and returns them.
 ///
 /// # Errors
 /// Returns an error if the metadata rejects them.
-#[doc(hidden)]
 pub fn add_defaults(
     image: &mut MetadataImage,
     defaults: &BTreeMap<String, String>,
@@ -175,7 +169,6 @@ pub fn add_defaults(
 ///
 /// # Errors
 /// Returns an error if the image contradicts itself.
-#[doc(hidden)]
 pub fn only_node(
     image: &MetadataImage,
     local: ReplicaKey,
@@ -263,7 +256,6 @@ fn without_other_nodes(
 }
 
 /// Returns the record that sets or deletes a key.
-#[doc(hidden)]
 pub fn setting(resource: &ConfigResource, name: &str, value: Option<&str>) -> Record {
     Record::from(ConfigRecord {
         resource_type: resource.kind.id(),
@@ -363,7 +355,6 @@ impl fmt::Display for RecoveryReport {
 }
 
 /// List that is shortened to its first names.
-#[doc(hidden)]
 pub struct ShortList<'a>(pub &'a [String]);
 
 impl fmt::Display for ShortList<'_> {

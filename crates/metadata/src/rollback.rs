@@ -58,7 +58,7 @@ impl RollbackCheck {
         let registered = image.brokers.get(&publisher.node_id);
         if registered.is_some_and(|broker| self.lacks_registration(broker, image.offset, &last_start)) {
             let effect = "its replicas catch up or are copied again; later records that no other replica has are missing";
-            klamm_base::error!(effect, "the data directory was rolled back to an earlier copy");
+            tracing::error!(effect, "the data directory was rolled back to an earlier copy");
             let is_durable = publisher.mark_stale(image, configs, |_, _| true);
             if !is_durable {
                 // The next start finds no trace of this one, and marks them again.
@@ -69,7 +69,7 @@ impl RollbackCheck {
         let start = format!("{} {}", kafka_id(publisher.incarnation_id), image.offset);
         // A node has to start on a full disk.
         if let Err(error) = private::replace_file(&path, start.as_bytes()) {
-            klamm_base::warn!(file = %path.display(), %error, "cannot record this start");
+            tracing::warn!(file = %path.display(), %error, "cannot record this start");
         }
     }
 }

@@ -270,7 +270,7 @@ pub fn activate(
     let ControllerTask { settings, random, node, clock, store, .. } = active;
     let levels = store.properties().features.clone().unwrap_or_else(latest);
     let settings = &*settings;
-    let now_ms = clock.raw_monotonic_ms();
+    let now_ms = clock.monotonic_ms().get();
     let mut activation =
         ActivationRecords { image: lead.image.clone(), next_offset: lead.next_offset, records: Vec::new() };
 
@@ -281,7 +281,7 @@ pub fn activate(
         if let Record::Config(ConfigRecord { name, value, .. }) = record
             && name != MIN_ISR_OF_FILES
         {
-            klamm_base::info!(
+            tracing::info!(
                 key = name,
                 value,
                 "stored a value from the configuration file as the cluster default"
@@ -293,7 +293,7 @@ pub fn activate(
     if lead.image.metadata_version().is_none() {
         for text in &store.properties().users {
             let Ok(credential) = text.parse() else {
-                klamm_base::error!("cannot read SCRAM credential in meta.properties, its user cannot log in");
+                tracing::error!("cannot read SCRAM credential in meta.properties, its user cannot log in");
                 continue;
             };
             activation.add(vec![credentials::record(credential)])?;

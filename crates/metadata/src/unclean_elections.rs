@@ -127,10 +127,6 @@ pub(crate) fn log_new(old: &MetadataImage, new: &MetadataImage, now_ms: Timestam
     for decision in elections.chunk_by(|election, next| election.at_ms == next.at_ms) {
         let partitions = decision.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         let seconds_ago = (now_ms - decision[0].at_ms).max(0) / 1_000;
-        klamm_base::warn!(
-            partitions,
-            seconds_ago,
-            "unclean leader election, acknowledged records may be lost"
-        );
+        tracing::warn!(partitions, seconds_ago, "unclean leader election, acknowledged records may be lost");
     }
 }

@@ -9,7 +9,7 @@ use super::core::QuorumCore;
 use super::core::membership::VoterProblem;
 use super::core::message::{RaftRequestError, RaftResponse, RoleName};
 use super::handle::QuorumContext;
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::MonotonicMs;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::NodeId;
 
@@ -199,16 +199,16 @@ fn log_problem(problem: VoterProblem) {
     match problem {
         VoterProblem::Absent(voter) => {
             let advice = "it counts toward the majority: restart it, or remove it from the voters";
-            klamm_base::warn!(voter, advice, "voter is not fetching metadata");
+            tracing::warn!(voter, advice, "voter is not fetching metadata");
         }
         VoterProblem::NotVoter => {
             let advice = "add it to the voters: kafka-metadata-quorum.sh add-controller";
-            klamm_base::warn!(advice, "controller is not a voter");
+            tracing::warn!(advice, "controller is not a voter");
         }
         VoterProblem::OtherDirectory => {
             let advice =
                 "its disk was replaced: remove the voter with its former directory id, then add it again";
-            klamm_base::warn!(advice, "controller is not a voter");
+            tracing::warn!(advice, "controller is not a voter");
         }
     }
 }
@@ -222,7 +222,7 @@ fn log_catching_up(core: &QuorumCore) {
         Some(_) | None => "the other voters to elect a leader".to_owned(),
     };
     let advice = "start the other voters; if no majority of intact voters is left, run `klamm recover` on an intact node";
-    klamm_base::warn!(
+    tracing::warn!(
         waits_for,
         advice,
         "the disk is new or fsynced writes were lost, not participating in elections until caught up"
@@ -253,7 +253,7 @@ pub async fn run(shared: Arc<QuorumContext>) {
         match shared.leaderless(now_ms) {
             Some(leaderless) => {
                 if warned_ms.is_none_or(|warned_ms| now_ms - warned_ms >= WARN_EVERY_MS) {
-                    klamm_base::warn!(reason = %leaderless, "quorum has no leader");
+                    tracing::warn!(reason = %leaderless, "quorum has no leader");
                     warned_ms = Some(now_ms);
                 }
             }
@@ -267,7 +267,7 @@ pub async fn run(shared: Arc<QuorumContext>) {
 
         tokio::select! {
             _ = progress.wait_for(|progress| progress.closed) => return,
-            () = clock.sleep_to(now_ms + CHECK_EVERY_MS) => {}
+            () = clock.sleep_until(now_ms + CHECK_EVERY_MS) => {}
         }
     }
 }

@@ -8,10 +8,11 @@ use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::Duration;
 
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
-use klamm_base::{debug, error, info, info_if};
+use klamm_base::clock::MonotonicMs;
+use klamm_base::info_if;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+use tracing::{debug, error, info};
 
 use super::core::catch_up::epoch_request;
 use super::core::disk_faults::DiskReport;
@@ -163,7 +164,7 @@ impl RaftExecutor {
                 Err(problem) => ExecutorInput::WriteFailed(problem),
             },
             work = queue.recv() => ExecutorInput::Work(work.unwrap_or(ExecutorWork::Stop)),
-            () = clock.sleep_to(deadline.unwrap_or(MonotonicMs::MAX)), if deadline.is_some() => ExecutorInput::Deadline,
+            () = clock.sleep_until(deadline.unwrap_or(MonotonicMs::MAX)), if deadline.is_some() => ExecutorInput::Deadline,
         }
     }
 
@@ -507,7 +508,7 @@ impl RaftExecutor {
                 Ok(durable_state) => {
                     self.config.seed = self.config.seed.wrapping_add(1);
                     self.config.auto_join |= self.shared.may_join.load(Ordering::Relaxed);
-                    let now_ms = self.disk.clock.raw_monotonic_ms();
+                    let now_ms = self.disk.clock.monotonic_ms().get();
                     let (mut core, actions) = QuorumCore::start(self.config.clone(), durable_state, now_ms);
                     core.was_voter |= was_voter;
                     self.shared.replace_core(Some((core, actions)));
@@ -521,7 +522,7 @@ impl RaftExecutor {
 
     /// Resigns if this node leads, as it cannot store any more records.
     fn resign(&mut self) {
-        let now_ms = self.disk.clock.raw_monotonic_ms();
+        let now_ms = self.disk.clock.monotonic_ms().get();
         let actions = self.shared.with_core(|core| core.report_disk(now_ms, DiskReport::Unwritable));
         for action in actions.unwrap_or_default() {
             if let RaftAction::Send { correlation, to, request: request @ RaftRequest::End(_) } = action {
@@ -568,7 +569,7 @@ impl RaftExecutor {
 
         while !self.appends.is_empty() {
             let (epoch, Ok(appended)) = next_stored_append(&mut self.appends).await else { break };
-            let now_ms = self.disk.clock.raw_monotonic_ms();
+            let now_ms = self.disk.clock.monotonic_ms().get();
             let flushed = RaftEvent::Flushed(epoch, appended.last_offset + 1);
             for action in self.shared.with_core(|core| core.step(now_ms, flushed)).unwrap_or_default() {
                 if let RaftAction::Committed(offset) = action {

@@ -3,9 +3,8 @@
 
 use std::sync::Arc;
 
-use klamm_base::clock::MonotonicClock as _;
-use klamm_base::error;
 use tokio::sync::mpsc;
+use tracing::error;
 
 use super::disk::{QuorumDisk, READ_BYTES, damaged};
 use super::driver::blocking;

@@ -24,7 +24,7 @@ use super::lineage::{LineageCheck, are_forked};
 use super::meters::{QuorumMeters, QuorumRates};
 use super::voters::Voters;
 use super::watchdog;
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
 use klamm_client::Traffic;
@@ -219,7 +219,7 @@ impl QuorumContext {
     /// Runs a step of the core, if there is one, publishes what it has changed, and queues its actions.
     fn advance(&self, state: &mut CoreSlot, step: impl FnOnce(&mut QuorumCore, i64) -> Vec<RaftAction>) {
         let Some(core) = &mut state.core else { return };
-        let actions = step(core, self.clock.raw_monotonic_ms());
+        let actions = step(core, self.clock.monotonic_ms().get());
 
         let damage_end = core.damage_end();
         self.damage_end.send_if_modified(|published| {
@@ -308,7 +308,7 @@ impl QuorumHandle {
 
         let log_start = durable_state.log.start;
         let listener = config.listener.clone();
-        let (core, actions) = QuorumCore::start(config.clone(), durable_state, clock.raw_monotonic_ms());
+        let (core, actions) = QuorumCore::start(config.clone(), durable_state, clock.monotonic_ms().get());
 
         let (work, queue) = mpsc::unbounded_channel();
         let state = CoreSlot { core: None, generation: 0, next_token: 1, waiting: HashMap::new() };
@@ -375,13 +375,11 @@ impl QuorumHandle {
 
     /// Subscribes to the offset that a snapshot has to reach to replace the damage in the log or the newest snapshot;
     /// `None` without damage. This node does not lead until the listener has saved one, unless it is the only voter.
-    #[doc(hidden)]
     pub fn damage_end(&self) -> watch::Receiver<Option<Offset>> {
         self.shared.damage_end.subscribe()
     }
 
     /// Subscribes to the failed reads that keep this node from applying metadata.
-    #[doc(hidden)]
     pub fn read_failures(&self) -> watch::Receiver<ReadFailures> {
         self.shared.read_failures.subscribe()
     }
@@ -411,7 +409,7 @@ impl QuorumHandle {
         let mut state = self.shared.state.lock();
         let Some(core) = &mut state.core else { return Err(ErrorCode::NotController.into()) };
         let mut actions =
-            core.step(self.shared.clock.raw_monotonic_ms(), RaftEvent::Append(APPEND_TOKEN, epoch, values));
+            core.step(self.shared.clock.monotonic_ms().get(), RaftEvent::Append(APPEND_TOKEN, epoch, values));
 
         // The core responds in the same step, so the response is taken here instead of being queued.
         let position = actions.iter().position(|action| matches!(action, RaftAction::Reply(APPEND_TOKEN, _)));
@@ -445,7 +443,6 @@ impl QuorumHandle {
     }
 
     /// True if `klamm recover` has separated this node from the sender of a request.
-    #[doc(hidden)]
     pub fn is_forked_from(&self, request: &RaftRequest) -> bool {
         let epoch = match request {
             RaftRequest::Vote(request) => request.epoch,
@@ -466,7 +463,7 @@ impl QuorumHandle {
     /// Describes the quorum, with times of the wall clock; `None` if this node does not lead.
     pub fn describe(&self) -> Option<QuorumState> {
         let clock = &self.shared.clock;
-        let ahead_ms = clock.now_ms() - clock.raw_monotonic_ms();
+        let ahead_ms = clock.now_ms() - clock.monotonic_ms().get();
         self.shared.step(RaftEvent::Tick);
         let mut state = self.shared.with_core(QuorumCore::describe)??;
         for replica in state.voters.iter_mut().chain(&mut state.observers) {
@@ -501,25 +498,21 @@ impl QuorumHandle {
     }
 
     /// True while this node tries to become a voter.
-    #[doc(hidden)]
     pub fn is_joining(&self) -> bool {
         self.shared.with_core(|core| core.is_joining()).unwrap_or(false)
     }
 
     /// True while this node stays out of elections, as its disk is new or has lost writes.
-    #[doc(hidden)]
     pub fn is_catching_up(&self) -> bool {
         self.shared.with_core(|core| core.is_catching_up()).unwrap_or(false)
     }
 
     /// True if another directory has taken the place of this process among the voters.
-    #[doc(hidden)]
     pub fn is_replaced(&self) -> bool {
         self.shared.with_core(|core| core.is_replaced()).unwrap_or(false)
     }
 
     /// Returns the voters in the log; `None` for a static quorum, and while the disk cannot be written.
-    #[doc(hidden)]
     pub fn stored_voters(&self) -> Option<Voters> {
         self.shared
             .with_core(|core| core.membership().can_change().then(|| core.membership().voters().clone()))?
@@ -553,7 +546,6 @@ impl QuorumHandle {
     }
 
     /// True if this node is one of at most two voters, so that the others have no majority.
-    #[doc(hidden)]
     pub fn needs_this_voter(&self) -> bool {
         self.shared
             .with_core(|core| core.is_voter() && core.membership().voters().0.len() < 3)
@@ -611,7 +603,7 @@ impl QuorumHandle {
             let check_again_ms = clock.monotonic_ms() + 10;
             tokio::select! {
                 _ = leadership.changed() => {}
-                () = clock.sleep_to(check_again_ms) => {}
+                () = clock.sleep_until(check_again_ms) => {}
             }
         }
     }

@@ -94,7 +94,7 @@ impl LineageCheck {
             peer.address()
         );
         if self.conflict.lock().replace(conflict.clone()).is_none() {
-            klamm_base::error!(reason = conflict, "refusing to follow the quorum's leader");
+            tracing::error!(reason = conflict, "refusing to follow the quorum's leader");
         }
     }
 }

@@ -73,7 +73,7 @@ async fn watch_writes(shared: &QuorumContext, store: &Store, fetch_timeout_ms: i
 
         if replaceable_epoch(shared) == Some(epoch) {
             shared.report_disk(DiskReport::Unwritable);
-            klamm_base::error!(epoch, waited_ms, "the disk is not responding, resigned as active controller");
+            tracing::error!(epoch, waited_ms, "the disk is not responding, resigned as active controller");
         }
     }
 }

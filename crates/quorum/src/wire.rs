@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock};
 
 use kafka_protocol::error::ParseResponseErrorCode as _;
+use kafka_protocol::messages::add_raft_voter_request as add;
 use kafka_protocol::messages::begin_quorum_epoch_request as begin;
 use kafka_protocol::messages::end_quorum_epoch_request as end;
 use kafka_protocol::messages::fetch_request as fetch;
@@ -25,7 +26,7 @@ use super::voters::{VersionRange, Voter, VoterEndpoint};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID, LeaderEpoch, NodeId};
 use klamm_client::{ClientError, Peer, versions_request};
-use klamm_protocol::messages::{self, add_raft_voter};
+use klamm_protocol::messages;
 
 /// Parameters that all requests share.
 pub(crate) struct RaftRequestSender {
@@ -85,7 +86,7 @@ impl RaftRequestSender {
             Ok(reply) => Ok(reply.response),
             Err(ClientError::Unsupported { .. }) => Err(RaftRequestError::UnsupportedVersion),
             Err(problem) => {
-                klamm_base::debug!(%problem, "quorum request failed");
+                tracing::debug!(%problem, "quorum request failed");
                 if matches!(problem, ClientError::Unreachable { is_denied: true, .. }) {
                     self.denial.get_or_init(|| problem.to_string());
                 }
@@ -298,23 +299,25 @@ impl RaftRequestSender {
 
     async fn add_voter(&self, peer: &Peer, request: AddVoterRequest) -> RaftCallResult {
         let AddVoterRequest { voter, ack_when_committed } = request;
-        let listeners = voter.endpoints.iter().map(|endpoint| add_raft_voter::AddRaftVoterListener {
-            name: endpoint.listener.clone(),
-            host: endpoint.host.clone(),
-            port: endpoint.port,
-            ..add_raft_voter::AddRaftVoterListener::default()
+        let listeners = voter.endpoints.iter().map(|endpoint| {
+            add::Listener::default()
+                .with_name(text(&endpoint.listener))
+                .with_host(text(&endpoint.host))
+                .with_port(endpoint.port)
         });
-        let request = messages::AddRaftVoterRequest {
-            cluster_id: Some(self.cluster_id.to_string()),
-            timeout_ms: i32::try_from(self.timeout_ms).unwrap_or(i32::MAX),
-            voter_id: voter.key.id,
-            voter_directory_id: voter.key.directory_id,
-            listeners: listeners.collect(),
-            ack_when_committed,
-            ..messages::AddRaftVoterRequest::default()
-        };
+        let request = messages::AddRaftVoterRequest::default()
+            .with_cluster_id(self.cluster_id_field())
+            .with_timeout_ms(i32::try_from(self.timeout_ms).unwrap_or(i32::MAX))
+            .with_voter_id(voter.key.id)
+            .with_voter_directory_id(voter.key.directory_id)
+            .with_listeners(listeners.collect());
 
-        let response = self.call(peer, request, 0..=1).await?;
+        let newest = request.clone().with_ack_when_committed(ack_when_committed);
+        let response = match self.call(peer, newest, 1..=1).await {
+            // Version 0 lacks the flag, and its leader responds after the commit.
+            Err(RaftRequestError::UnsupportedVersion) => self.call(peer, request, 0..=0).await,
+            result => result,
+        }?;
         Ok(RaftResponse::AddVoter(outcome(response.error_code, response.error_message.as_deref())))
     }
 

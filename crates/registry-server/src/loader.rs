@@ -107,7 +107,7 @@ impl LoadedState {
             }
             Ok(ApplyOutcome::Unsupported(feature)) => {
                 if self.unsupported.insert(feature) {
-                    klamm_base::warn!(
+                    tracing::warn!(
                         offset,
                         feature,
                         "{TOPIC} uses a feature that klamm keeps, but does not serve"
@@ -119,9 +119,9 @@ impl LoadedState {
                 let error = error.to_string();
                 let error = &error[..error.floor_char_boundary(WARNING_BYTES)];
                 if self.unreadable <= WARNINGS {
-                    klamm_base::warn!(offset, error, "skipping an unreadable record of {TOPIC}");
+                    tracing::warn!(offset, error, "skipping an unreadable record of {TOPIC}");
                 } else {
-                    klamm_base::debug!(offset, error, "skipping an unreadable record of {TOPIC}");
+                    tracing::debug!(offset, error, "skipping an unreadable record of {TOPIC}");
                 }
             }
         }
@@ -217,7 +217,7 @@ impl RegistryLoader {
                     () = self.loaded.wake.notified() => continue,
                 },
                 Err(LoadFailure::Reload) => {
-                    klamm_base::info!(
+                    tracing::info!(
                         "{TOPIC} was truncated or compacted past this node's position, loading it again"
                     );
                     self.discard();
@@ -244,7 +244,7 @@ impl RegistryLoader {
             logged.as_ref() != Some(&failure)
         };
         if is_due {
-            klamm_base::warn!(error = %failure, "the schema registry cannot follow {TOPIC}");
+            tracing::warn!(error = %failure, "the schema registry cannot follow {TOPIC}");
             *logged = Some(failure.clone());
         }
         self.loaded.status.send_modify(|status| {
@@ -257,7 +257,7 @@ impl RegistryLoader {
 
     fn publish(&mut self, state: LoadedState) {
         if self.failing.take().is_some_and(|(_, logged)| logged.is_some()) {
-            klamm_base::info!("the schema registry follows {TOPIC} again");
+            tracing::info!("the schema registry follows {TOPIC} again");
         }
         self.backoff = RegistryBackoff::up_to(RETRY);
         self.loaded.status.send_replace(LoaderStatus { state: Some(Arc::new(state)), failure: None });
@@ -268,7 +268,7 @@ impl RegistryLoader {
         let topic = self.log.locate().await?;
         if self.state.as_ref().is_some_and(|state| Some(state.position.topic) != topic.map(|topic| topic.id))
         {
-            klamm_base::warn!("{TOPIC} was deleted: its schemas are gone, and their ids will be given again");
+            tracing::warn!("{TOPIC} was deleted: its schemas are gone, and their ids will be given again");
             self.discard();
         }
         let Some(topic) = topic else {
@@ -290,7 +290,7 @@ impl RegistryLoader {
             if !state.is_loaded && state.position.offset >= end {
                 state.is_loaded = true;
                 let (subjects, schemas) = state.registry.counts();
-                klamm_base::info!(subjects, schemas, offset = state.position.offset, "loaded {TOPIC}");
+                tracing::info!(subjects, schemas, offset = state.position.offset, "loaded {TOPIC}");
             }
             if state.is_loaded {
                 self.publish(state.clone());

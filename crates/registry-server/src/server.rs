@@ -279,18 +279,13 @@ impl Server {
         match outcome {
             Ok(response) => {
                 let status = response.as_ref().map(|response| response.status);
-                klamm_base::info!(principal, method, path, status, "schema registry write");
+                tracing::info!(principal, method, path, status, "schema registry write");
                 for warning in response.iter().flat_map(|response| &response.warnings) {
-                    klamm_base::warn!(
-                        principal,
-                        path,
-                        warning,
-                        "a registered schema may not work as intended"
-                    );
+                    tracing::warn!(principal, path, warning, "a registered schema may not work as intended");
                 }
             }
             Err(error) => {
-                klamm_base::warn!(principal, method, path, error = %error.body, "schema registry write failed")
+                tracing::warn!(principal, method, path, error = %error.body, "schema registry write failed")
             }
         }
     }
@@ -354,7 +349,7 @@ impl Server {
 
                 match repaired {
                     Ok(()) => drop(status.changed().await),
-                    Err(error) => klamm_base::debug!(error = %error.body, "cannot repair {TOPIC} now"),
+                    Err(error) => tracing::debug!(error = %error.body, "cannot repair {TOPIC} now"),
                 }
             }
         };
@@ -367,7 +362,7 @@ impl Server {
         if records > 0 {
             let mut writer = self.writer.lock().await;
             writer.run(None, Instant::now() + self.timeouts.request).await?;
-            klamm_base::info!(records, "protected the ids and deletions of another registry from compaction");
+            tracing::info!(records, "protected the ids and deletions of another registry from compaction");
         }
         Ok(())
     }

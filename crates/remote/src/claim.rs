@@ -17,7 +17,7 @@ use super::segment::{RemoteSegment, SegmentEvent, SegmentState};
 use super::snapshot;
 use super::tier::Tier;
 use super::view::SegmentView;
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::MonotonicMs;
 use klamm_base::types::{Offset, TimestampMs, TopicIdPartition, kafka_id, random_kafka_id};
 
 /// Object with the random id of the location. It moves with a copy of the objects.
@@ -120,7 +120,7 @@ impl Tier {
                 self.check_records(&records).await?;
                 // An unconditional write could undo a restore's takeover, and not every store has this condition.
                 if let Err(error) = bucket.rewrite(OWNER).await {
-                    klamm_base::debug!(%error, "cannot renew the owner of tiered storage");
+                    tracing::debug!(%error, "cannot renew the owner of tiered storage");
                 }
             }
             None if !self.has_moved(latest) && !self.is_taken().await? && self.has_own_objects().await? => {}
@@ -135,7 +135,7 @@ impl Tier {
             return bucket.put(LOCATION, contents(first).0).await;
         }
         self.create(LOCATION, contents(first).0).await?;
-        klamm_base::warn!(
+        tracing::warn!(
             "{}{LOCATION} was missing, and is replaced. A lifecycle rule that expires objects there also deletes records",
             bucket.url()
         );
@@ -256,7 +256,7 @@ impl Tier {
             self.check_last_copy().await?;
         } else if let Err(error) = self.check_last_copy().await {
             // More likely one segment is lost, which must not stop all uploads.
-            klamm_base::warn!(%error, "cannot confirm the latest segment in tiered storage; uploads continue");
+            tracing::warn!(%error, "cannot confirm the latest segment in tiered storage; uploads continue");
         }
 
         self.bucket.put(&format!("{MARKERS}/{id}"), id.clone()).await?;

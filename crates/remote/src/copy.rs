@@ -14,7 +14,6 @@ use super::producers::Producers;
 use super::segment::{RemoteSegment, SegmentEvent, SegmentState, epochs_between};
 use super::tier::{Tier, key_of};
 use super::view::SegmentView;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::{Offset, TimestampMs, random_kafka_id};
 use klamm_log::{
     AbortedTransaction, LocalSegment, Partition, ReadUpTo, RemovalReason, TierState, WriteBatch,
@@ -67,7 +66,7 @@ impl SegmentCopy<'_> {
         if let Err(error) = tier.journal.save_schemas(&tier.bucket).await
             && tier.metrics.should_log("schemas", tier.clock().monotonic_ms())
         {
-            klamm_base::warn!(%error, "cannot save the schemas to tiered storage before a segment");
+            tracing::warn!(%error, "cannot save the schemas to tiered storage before a segment");
         }
 
         let bytes =
@@ -102,7 +101,7 @@ impl SegmentCopy<'_> {
         }
 
         tier.metrics.count(log.topic(), Counter::CopyBytes, segment.bytes);
-        klamm_base::debug!(
+        tracing::debug!(
             partition = log.name(),
             start,
             end = local.end,
@@ -219,7 +218,7 @@ impl SegmentCopy<'_> {
                 producers.add(batch);
             };
             for piece in self.read(&mut unread, visit).await? {
-                tier.copy_quota.record(piece.len() as u64, tier.clock().raw_monotonic_ms());
+                tier.copy_quota.record(piece.len() as u64, tier.clock().monotonic_ms().get());
                 upload.write(piece).await?;
             }
         }

@@ -36,9 +36,7 @@ impl TieredFollower<'_> {
         let config = storage.host.metadata.broker_config();
 
         let mut next = self.offset(EARLIEST_LOCAL).await?;
-        if offsets.log_start == offsets.log_end
-            && config.is_enabled("follower.fetch.last.tiered.offset.enable")
-        {
+        if offsets.log_start == offsets.log_end && config.follower_fetch_last_tiered_offset_enable {
             // A leader that does not know this offset, or this request, still has its local records.
             next = next.max(self.offset(EARLIEST_PENDING_UPLOAD).await.unwrap_or(-1));
         }

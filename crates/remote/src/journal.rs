@@ -356,11 +356,7 @@ impl TopicJournal {
             data.error_code == ErrorCode::OffsetOutOfRange.code() || data.diverging_epoch.epoch >= 0;
         let (events, position) = if is_lost {
             let offset = self.offset(leader, index, EARLIEST).await?;
-            klamm_base::warn!(
-                partition = index,
-                offset,
-                "{TOPIC} has lost records, reading it from its start"
-            );
+            tracing::warn!(partition = index, offset, "{TOPIC} has lost records, reading it from its start");
             (Vec::new(), JournalPosition { offset, ..JournalPosition::default() })
         } else {
             check(data.error_code, None)?;
@@ -456,7 +452,7 @@ impl SegmentJournal for TopicJournal {
     fn save_schemas<'a>(&'a self, bucket: &'a Bucket) -> Reply<'a, ()> {
         Box::pin(async move {
             let TierHost { metadata, clock, .. } = &*self.host;
-            if metadata.broker_config().number("klamm.remote.snapshot.interval.ms") == Some(0) {
+            if metadata.broker_config().klamm_remote_snapshot_interval_ms == 0 {
                 return Ok(());
             }
             self.schemas.save(self.client().await?, &metadata.image(), bucket, clock).await.map(drop)
@@ -563,7 +559,7 @@ fn parse(
             match record::decode(Bytes::copy_from_slice(&value)) {
                 Ok(event) => events.extend(event),
                 Err(error) => {
-                    klamm_base::warn!(offset = found.offset, error, "skipping an invalid record of {TOPIC}")
+                    tracing::warn!(offset = found.offset, error, "skipping an invalid record of {TOPIC}")
                 }
             }
         }

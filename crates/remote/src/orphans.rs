@@ -133,7 +133,7 @@ pub(crate) async fn delete_orphans(
                 .await?;
         }
         let partition = format!("{topic}-{}", partition.partition);
-        klamm_base::info!(partition, segments = expired.len(), "deleted orphaned segments in tiered storage");
+        tracing::info!(partition, segments = expired.len(), "deleted orphaned segments in tiered storage");
     }
 
     // A wrong location lists nothing.

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use super::tier::Tier;
 use super::{RemoteError, RemoteStorage};
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::kafka_id;
 
 /// Directory of the probes. Each broker has one name, so that a store that refuses deletions does not collect them.
@@ -100,9 +99,9 @@ impl RemoteStorage {
             Err(ProbeFailure { summary, error, .. })
                 if before.as_ref().is_none_or(|previous| previous.summary != *summary) =>
             {
-                klamm_base::warn!(%error, "the check of tiered storage fails: {summary}. Check --remote, the endpoint, and the credentials with their permissions");
+                tracing::warn!(%error, "the check of tiered storage fails: {summary}. Check --remote, the endpoint, and the credentials with their permissions");
             }
-            Ok(()) if before.is_some() => klamm_base::info!("the check of tiered storage passes again"),
+            Ok(()) if before.is_some() => tracing::info!("the check of tiered storage passes again"),
             Ok(()) | Err(_) => {}
         }
         result

@@ -16,7 +16,6 @@ use super::plan::{ReplicaSituation, RetentionLimits, TieringPlan, TieringPolicy,
 use super::segment::{RemoteSegment, SegmentEvent, SegmentState};
 use super::tier::{Tier, key_of};
 use super::view::SegmentView;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::{Offset, TimestampMs, TopicIdPartition};
 use klamm_log::{Partition, RemovalReason, TierState, WriteBatch};
 use klamm_storage::Durability;
@@ -239,7 +238,7 @@ impl TieringRound<'_> {
             )));
         }
 
-        klamm_base::info!(partition = log.name(), segments = found.len(), "found segments in tiered storage");
+        tracing::info!(partition = log.name(), segments = found.len(), "found segments in tiered storage");
         let now_ms = tier.logs.clock().now_ms();
         let events = found.into_iter().flat_map(|FoundSegment { segment, .. }| {
             let copied = segment.change(SegmentState::Copied, tier.node, now_ms);

@@ -18,7 +18,7 @@ use super::probe::ProbeFailure;
 use super::read::{ReadWindows, RemoteLogReader};
 use super::snapshot;
 use super::tier::Tier;
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::error::ApiError;
 use klamm_base::metrics::{MetricsSnapshot, table};
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
@@ -212,7 +212,7 @@ impl RemoteLog for RemoteStorage {
             if let Err(error) = &found
                 && self.tier.metrics.should_log("search", self.host.clock.monotonic_ms())
             {
-                klamm_base::warn!(partition = log.name(), %error, "cannot search tiered storage");
+                tracing::warn!(partition = log.name(), %error, "cannot search tiered storage");
             }
             Ok(found?)
         })

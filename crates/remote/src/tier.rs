@@ -17,7 +17,7 @@ use super::metrics::TierMetrics;
 use super::orphans::Orphans;
 use super::segment::RemoteSegment;
 use super::view::SegmentView;
-use klamm_base::clock::{Clock, MonotonicClock as _};
+use klamm_base::clock::Clock;
 use klamm_base::types::{NodeId, TopicIdPartition, kafka_id};
 use klamm_config::BrokerConfig;
 use klamm_log::{LogManager, Partition, RemovalPermit, RemovalReason, RemovalTarget};
@@ -100,11 +100,9 @@ impl Tier {
         logs: Arc<LogManager>,
         config: &BrokerConfig,
     ) -> Self {
-        let quota = |kind: &str| {
-            let number =
-                |name| config.number(&format!("remote.log.manager.{kind}.quota.window.{name}")).unwrap_or(1);
-            let count = usize::try_from(number("num")).unwrap_or(1);
-            ReplicationQuota::new(QuotaWindows { count, length_ms: number("size.seconds") * 1_000 })
+        let quota = |count: i32, seconds: i32| {
+            let count = usize::try_from(count).unwrap_or(1);
+            ReplicationQuota::new(QuotaWindows { count, length_ms: i64::from(seconds) * 1_000 })
         };
         let tier = Self {
             bucket,
@@ -113,8 +111,14 @@ impl Tier {
             node: config.node_id,
             metrics: TierMetrics::default(),
             upload_memory: Semaphore::new(UPLOAD_BYTES),
-            copy_quota: quota("copy"),
-            fetch_quota: quota("fetch"),
+            copy_quota: quota(
+                config.remote_log_manager_copy_quota_window_num,
+                config.remote_log_manager_copy_quota_window_size_seconds,
+            ),
+            fetch_quota: quota(
+                config.remote_log_manager_fetch_quota_window_num,
+                config.remote_log_manager_fetch_quota_window_size_seconds,
+            ),
             lookups: Mutex::default(),
             claims: Claims::default(),
             orphans: Orphans::default(),
@@ -125,10 +129,9 @@ impl Tier {
     }
 
     pub fn set_quotas(&self, config: &BrokerConfig) {
-        for (kind, quota) in [("copy", &self.copy_quota), ("fetch", &self.fetch_quota)] {
-            let rate = config.number(&format!("remote.log.manager.{kind}.max.bytes.per.second"));
-            quota.set_rate(rate.filter(|rate| *rate < i64::MAX));
-        }
+        let limit = |rate: i64| (rate < i64::MAX).then_some(rate);
+        self.copy_quota.set_rate(limit(config.remote_log_manager_copy_max_bytes_per_second));
+        self.fetch_quota.set_rate(limit(config.remote_log_manager_fetch_max_bytes_per_second));
     }
 
     /// Clock for timeouts and rates.
@@ -138,7 +141,7 @@ impl Tier {
 
     /// Waits until a quota allows more bytes.
     pub async fn throttle(&self, quota: &ReplicationQuota) {
-        while quota.is_exceeded(self.clock().raw_monotonic_ms()) {
+        while quota.is_exceeded(self.clock().monotonic_ms().get()) {
             self.clock().sleep_for(THROTTLE_MS).await;
         }
     }

@@ -15,7 +15,6 @@ use super::snapshot::DELETED_TOPIC;
 use super::tier::key_of;
 use super::view::SegmentView;
 use super::{RemoteError, RemoteStorage};
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::{TimestampMs, TopicIdPartition, parse_kafka_id};
 use klamm_log::{Partition, RemovalReason, RetentionClock};
 use klamm_metadata::{ConfigResource, MetadataImage};
@@ -60,8 +59,8 @@ impl RemoteStorage {
             // The logs must have the configurations of this image, or a later change would not end the pause.
             let image = self.host.metadata.image();
             self.host.metadata.wait_for_listeners().await;
-            let preserve_ms = config.number("klamm.log.preserve.ms").filter(|_| image.has_backups());
-            self.tier.preserve_ms.store(preserve_ms.unwrap_or(0), Ordering::Relaxed);
+            let preserve_ms = if image.has_backups() { config.klamm_log_preserve_ms } else { 0 };
+            self.tier.preserve_ms.store(preserve_ms, Ordering::Relaxed);
 
             let jobs = self.jobs(&mut unknown);
             attempts.retain(|key, attempt| attempt.is_none() || jobs.contains_key(key));
@@ -106,12 +105,12 @@ impl RemoteStorage {
                 running.push(async move { (key, AbortOnDropHandle::new(task).await.unwrap_or_default()) });
             }
 
-            let interval_ms = config.number("remote.log.manager.task.interval.ms").unwrap_or(PAUSE_MS_MIN);
+            let interval_ms = config.remote_log_manager_task_interval_ms;
             let began_ms = clock.monotonic_ms();
             let mut pause = std::pin::pin!(async {
-                clock.sleep_to(began_ms + interval_ms.min(PAUSE_MS_MIN)).await;
+                clock.sleep_until(began_ms + interval_ms.min(PAUSE_MS_MIN)).await;
                 tokio::select! {
-                    () = clock.sleep_to(began_ms + interval_ms) => {}
+                    () = clock.sleep_until(began_ms + interval_ms) => {}
                     () = self.wake.notified() => {}
                     true = self.host.metadata.wait_until(clock, i32::MAX.into(), is_disabled) => {}
                 }
@@ -245,10 +244,10 @@ impl RemoteStorage {
         if let Err(error) = &result
             && metrics.should_log("upkeep", self.host.clock.monotonic_ms())
         {
-            klamm_base::warn!(partition, %error, "tiered storage fails, so records stay on the local disk");
+            tracing::warn!(partition, %error, "tiered storage fails, so records stay on the local disk");
         }
         if metrics.set_failed(key, result.is_err()) {
-            klamm_base::info!("tiered storage works again");
+            tracing::info!("tiered storage works again");
         }
     }
 }

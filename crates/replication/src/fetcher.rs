@@ -26,7 +26,7 @@ use super::leader::{
 };
 use super::replica_throttle::{ReplicationQuota, is_listed};
 use super::session::{FetchSession, SessionPartition};
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode, name};
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, PartitionId, TopicIdPartition};
 use klamm_client::security::PeerSecurity;
@@ -234,7 +234,7 @@ impl ReplicaFetcher {
             match log.truncate_to(to) {
                 Ok(_) => follower.log_changed(&PartitionLog(&log)),
                 Err(error) => {
-                    klamm_base::error!(partition = log.name(), %error, "cannot truncate log");
+                    tracing::error!(partition = log.name(), %error, "cannot truncate log");
                     errors.record(self.environment.clock.monotonic_ms(), error);
                     follower.fail();
                 }
@@ -283,7 +283,7 @@ impl ReplicaFetcher {
         let mut health = environment.logs.store().health();
         if !health.borrow().accepts_metadata() {
             state.session.failed();
-            klamm_base::info!(leader = self.leader, "fetching paused until the store can write");
+            tracing::info!(leader = self.leader, "fetching paused until the store can write");
             self.record_error_for_all("the store cannot write");
             // The sender lives as long as the logs.
             let _ = health.wait_for(StoreHealth::accepts_metadata).await;
@@ -296,10 +296,10 @@ impl ReplicaFetcher {
             // Records have to be stored before a fetch offset confirms them.
             let stored = environment.logs.store().commit(WriteBatch::new(), Durability::Process).await;
             if let Err(error) = stored {
-                klamm_base::debug!(%error, "cannot flush store before the fetch");
+                tracing::debug!(%error, "cannot flush store before the fetch");
                 self.partitions.lock().has_unflushed = true;
                 self.record_error_for_all(&error.to_string());
-                environment.clock.sleep_to(now_ms + environment.backoff_ms()).await;
+                environment.clock.sleep_until(now_ms + environment.backoff_ms()).await;
                 return;
             }
 
@@ -316,7 +316,7 @@ impl ReplicaFetcher {
             let next_ms = state.delayed.first().map_or(MonotonicMs::MAX, |(at_ms, _)| *at_ms);
             tokio::select! {
                 () = self.changed.notified() => {}
-                () = environment.clock.sleep_to(next_ms) => {}
+                () = environment.clock.sleep_until(next_ms) => {}
             }
             return;
         }
@@ -324,7 +324,7 @@ impl ReplicaFetcher {
         let has_space = |health: &StoreHealth| health.for_purpose(self.purpose).accepts_records();
         let is_full = !has_space(&health.borrow());
         if is_full && !state.is_full {
-            klamm_base::info!(leader = self.leader, "fetching no records until the disk has space");
+            tracing::info!(leader = self.leader, "fetching no records until the disk has space");
         }
         state.is_full = is_full;
 
@@ -359,7 +359,7 @@ impl ReplicaFetcher {
         let response = match result {
             Ok(response) => response,
             Err(error) => {
-                klamm_base::warn!(leader = self.leader, %error, "fetch failed");
+                tracing::warn!(leader = self.leader, %error, "fetch failed");
                 state.session.failed();
                 self.back_off_all(state, &error.to_string());
                 return;
@@ -371,7 +371,7 @@ impl ReplicaFetcher {
             // The next fetch starts a new session.
             Err(ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch) => {}
             Err(code) => {
-                klamm_base::warn!(leader = self.leader, %code, "fetch refused by the leader");
+                tracing::warn!(leader = self.leader, %code, "fetch refused by the leader");
                 self.back_off_all(state, name(code));
             }
         }
@@ -477,7 +477,7 @@ impl ReplicaFetcher {
 
             let partitions = names.join(",");
             let seconds = LASTING_MS / 1_000;
-            klamm_base::warn!(
+            tracing::warn!(
                 leader = self.leader,
                 count,
                 partitions,
@@ -517,7 +517,7 @@ impl ReplicaFetcher {
 
         for QueuedAppend { key, leader_epoch, pending } in appends {
             if let Err(error) = pending.await {
-                klamm_base::warn!(leader = self.leader, %error, "cannot store fetched records");
+                tracing::warn!(leader = self.leader, %error, "cannot store fetched records");
                 self.restart_after_store_error(key, leader_epoch, &error.to_string());
                 state.to_check.push(key);
             } else if let Some(followed) = self.partitions.lock().by_key.get_mut(&key) {
@@ -550,7 +550,7 @@ impl ReplicaFetcher {
             }
 
             if let PartitionFetchResult::Error(code) = response.fetched {
-                klamm_base::debug!(partition = followed.log.name(), leader = self.leader, %code, "partition fetch failed");
+                tracing::debug!(partition = followed.log.name(), leader = self.leader, %code, "partition fetch failed");
                 if code == ErrorCode::OffsetMovedToTieredStorage {
                     self.skip_tiered(key, followed, now_ms);
                 } else {
@@ -606,7 +606,7 @@ impl ReplicaFetcher {
                 fetcher.restart_after_remote(key, leader_epoch, log_end, start)
             });
             if let Err(error) = restart.await {
-                klamm_base::error!(%error, "truncation failed");
+                tracing::error!(%error, "truncation failed");
             }
         });
         followed.tiered_load = Some(AbortOnDropHandle::new(task));
@@ -650,7 +650,7 @@ impl ReplicaFetcher {
             }
         });
         if let Err(error) = task.await {
-            klamm_base::error!(%error, "truncation failed");
+            tracing::error!(%error, "truncation failed");
         }
     }
 
@@ -678,7 +678,7 @@ impl ReplicaFetcher {
         followed.follower.log_changed(&PartitionLog(&followed.log));
 
         if let Err(error) = result {
-            klamm_base::error!(partition = followed.log.name(), %error, "cannot truncate log");
+            tracing::error!(partition = followed.log.name(), %error, "cannot truncate log");
             let now_ms = self.environment.clock.monotonic_ms();
             followed.errors.record(now_ms, error);
             followed.follower.back_off(now_ms.get(), self.environment.backoff_ms());
@@ -696,7 +696,7 @@ impl ReplicaFetcher {
             match leader::offsets(&peer, requester, requests, environment.limits().timeout_ms).await {
                 Ok(responses) => responses,
                 Err(error) => {
-                    klamm_base::warn!(leader = self.leader, %error, "ListOffsets request failed");
+                    tracing::warn!(leader = self.leader, %error, "ListOffsets request failed");
                     state.session.failed();
                     self.back_off_all(state, &error.to_string());
                     return;
@@ -716,7 +716,7 @@ impl ReplicaFetcher {
                 };
 
                 let offsets = responses.get(&key).copied().unwrap_or(Err(ErrorCode::UnknownServerError));
-                klamm_base::info!(partition = log.name(), answer = ?offsets, "fetch offset out of range");
+                tracing::info!(partition = log.name(), answer = ?offsets, "fetch offset out of range");
                 if let Err(code) = offsets {
                     errors.record(now_ms, name(code));
                 }
@@ -823,7 +823,7 @@ impl FollowedPartition {
         let LeaderPartitionData { key, records, high_watermark, log_start, compacted, .. } = response;
         if self.log.misses_tombstones(&compacted) {
             let effect = "it is copied again before it rejoins the ISR";
-            klamm_base::warn!(partition = self.log.name(), effect, "replica has missed tombstones");
+            tracing::warn!(partition = self.log.name(), effect, "replica has missed tombstones");
             self.log.set_stale(true);
             self.follower.back_off(now_ms.get(), backoff_ms);
             return None;
@@ -836,7 +836,7 @@ impl FollowedPartition {
             Ok(pending) => pending,
             Err(error) => {
                 let message = error.message.as_deref().unwrap_or_default();
-                klamm_base::warn!(partition = self.log.name(), code = %error.code, message, "cannot append fetched records");
+                tracing::warn!(partition = self.log.name(), code = %error.code, message, "cannot append fetched records");
                 self.follower.log_changed(&PartitionLog(&self.log));
                 self.follower.back_off(now_ms.get(), backoff_ms);
                 self.errors.record(now_ms, format!("{}: {message}", name(error.code)));

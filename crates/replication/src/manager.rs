@@ -16,7 +16,7 @@ use super::isr;
 use super::recovery_task::RecoveryTask;
 use super::repair::RepairTask;
 use super::replica_throttle::{QuotaWindows, ReplicationQuota, is_listed};
-use klamm_base::clock::{Clock, MonotonicClock as _};
+use klamm_base::clock::Clock;
 use klamm_base::types::{LeaderEpoch, NodeId, TopicIdPartition};
 use klamm_client::security::PeerSecurity;
 use klamm_client::{Address, ControllerChannel};
@@ -165,7 +165,6 @@ impl ReplicaManager {
     }
 
     /// Repairs damaged and stale logs. Ends when the replicas are stopped.
-    #[doc(hidden)]
     pub async fn run_repairs(self: Arc<Self>) {
         let repairs = Box::pin(self.repairs.run(&self.environment, &self.directories, &self.listener));
         self.environment.stopping.run_until_cancelled(repairs).await;
@@ -193,14 +192,14 @@ impl ReplicaManager {
     /// True if a fetch of the replica has to wait: it is throttled, it is not in the ISR, and the limit is reached.
     pub fn must_throttle(&self, partition: &Partition, replica: NodeId) -> bool {
         self.is_throttled(partition)
-            && self.send_quota.is_exceeded(self.environment.clock.raw_monotonic_ms())
+            && self.send_quota.is_exceeded(self.environment.clock.monotonic_ms().get())
             && partition.leading(|leadership, _| !leadership.isr().contains(&replica)).unwrap_or_default()
     }
 
     /// Records bytes that were sent to a replica.
     pub fn record_sent(&self, partition: &Partition, bytes: u64) {
         if bytes > 0 && self.is_throttled(partition) {
-            self.send_quota.record(bytes, self.environment.clock.raw_monotonic_ms());
+            self.send_quota.record(bytes, self.environment.clock.monotonic_ms().get());
         }
     }
 
@@ -323,7 +322,7 @@ impl ReplicaListener for ReplicaManager {
         }
 
         if before.is_some() && epoch.is_none() {
-            klamm_base::warn!(
+            tracing::warn!(
                 "replication stopped: this broker was unregistered, or another process has its id"
             );
         }
@@ -385,7 +384,7 @@ impl ReplicaListener for ReplicaManager {
 
         for leader in state.without_address.keys().filter(|leader| !reported.contains_key(leader)) {
             let listener = &*self.listener;
-            klamm_base::warn!(
+            tracing::warn!(
                 leader,
                 listener,
                 "cannot replicate: the leader does not advertise the inter-broker listener"

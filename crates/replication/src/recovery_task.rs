@@ -13,7 +13,7 @@ use super::isr::alter_partition_request;
 use super::recovery::{
     ABSENT_WAIT_MS, LeaderRecoveries, LogEnd, RecoveryOutcome, RecoveryStep, ReplicaLogs, partition_of,
 };
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::MonotonicMs;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicIdPartition};
 use klamm_client::ControllerChannel;
@@ -91,7 +91,7 @@ impl RecoveryTask {
                      klamm leader-election --election-type unclean",
                     ABSENT_WAIT_MS / 1_000
                 );
-                klamm_base::warn!(partitions = waiting, brokers = ?awaited, advice, "waiting for replicas that may have a longer log");
+                tracing::warn!(partitions = waiting, brokers = ?awaited, advice, "waiting for replicas that may have a longer log");
             }
 
             if waiting == 0 && endings.is_empty() {
@@ -151,12 +151,12 @@ impl RecoveryTask {
         let response = match channel.call(request, 3..=3, timeout_ms).await {
             Ok(response) => response,
             Err(error) => {
-                klamm_base::warn!(%error, "AlterPartition request failed");
+                tracing::warn!(%error, "AlterPartition request failed");
                 return false;
             }
         };
         if let Some(code) = ErrorCode::try_from_code(response.error_code) {
-            klamm_base::warn!(%code, "AlterPartition request refused");
+            tracing::warn!(%code, "AlterPartition request refused");
             return false;
         }
 
@@ -171,7 +171,7 @@ impl RecoveryTask {
                     endings.remove(&key);
                 } else if let Some(code) = error {
                     let leader = ending.outcome.leader;
-                    klamm_base::info!(partition = ending.log.name(), leader, %code, "end of recovery refused");
+                    tracing::info!(partition = ending.log.name(), leader, %code, "end of recovery refused");
                 }
             }
         }
@@ -191,16 +191,16 @@ impl DecidedRecovery {
         let partition = self.log.name();
         let log_end = end.offset;
         if !passed_over.is_empty() {
-            klamm_base::error!(partition, leader, log_end, brokers = ?passed_over, "recovered without replicas that may have a longer log; records beyond log_end are lost");
+            tracing::error!(partition, leader, log_end, brokers = ?passed_over, "recovered without replicas that may have a longer log; records beyond log_end are lost");
         } else if *leader == node_id {
-            klamm_base::warn!(
+            tracing::warn!(
                 partition,
                 log_end,
                 "no replica has a longer log; any records beyond log_end are lost"
             );
         } else {
             let own_end = self.own.offset;
-            klamm_base::warn!(
+            tracing::warn!(
                 partition,
                 leader,
                 log_end,

@@ -13,7 +13,7 @@ use super::lifecycle::{
     BrokerState, LifecycleCore, LifecycleHeartbeat, LifecycleHeartbeatReply, LifecycleRequest,
     LifecycleSettings, RequestFailure,
 };
-use klamm_base::clock::Clock;
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::error::{ErrorCode, name};
 use klamm_base::types::{NodeId, Offset};
 use klamm_client::{ClientError, ControllerChannel, versions_request};
@@ -79,7 +79,7 @@ pub struct BrokerLifecycle {
 impl BrokerLifecycle {
     /// Creates the lifecycle, and the future that sends its requests. The future ends when the broker can stop.
     pub fn new(options: LifecycleOptions) -> (Arc<Self>, impl Future<Output = ()> + Send + use<>) {
-        let now_ms = options.clock.raw_monotonic_ms();
+        let now_ms = options.clock.monotonic_ms().get();
         let core = match options.joined {
             Some(broker_epoch) => LifecycleCore::running(options.settings, broker_epoch, now_ms),
             None => LifecycleCore::new(options.settings, now_ms),
@@ -177,7 +177,7 @@ impl BrokerLifecycle {
     /// Applies a change to the state machine, and wakes the task.
     fn change(&self, change: impl FnOnce(&mut LifecycleCore, i64)) {
         let mut core = self.core.lock();
-        change(&mut core, self.clock.raw_monotonic_ms());
+        change(&mut core, self.clock.monotonic_ms().get());
         self.publish(&core);
         drop(core);
         self.changed.notify_one();
@@ -189,7 +189,7 @@ impl BrokerLifecycle {
             if *published == core.state() {
                 return false;
             }
-            klamm_base::info!(from = ?published, to = ?core.state(), "broker state changed");
+            tracing::info!(from = ?published, to = ?core.state(), "broker state changed");
             *published = core.state();
             true
         });
@@ -200,12 +200,12 @@ impl BrokerLifecycle {
         loop {
             let deadline_ms = {
                 let mut core = self.core.lock();
-                let request = core.next(self.clock.raw_monotonic_ms(), (options.metadata_offset)());
+                let request = core.next(self.clock.monotonic_ms().get(), (options.metadata_offset)());
                 self.publish(&core);
                 if request.is_some() {
                     return request;
                 }
-                core.deadline_ms()?
+                MonotonicMs::new(core.deadline_ms()?)
             };
             tokio::select! {
                 () = self.clock.sleep_until(deadline_ms) => {}
@@ -216,7 +216,7 @@ impl BrokerLifecycle {
 
     fn record_response(&self, failure: Option<RequestFailure>) {
         if failure != Some(RequestFailure::NoResponse) {
-            self.answered_ms.store(self.clock.raw_monotonic_ms(), Ordering::Relaxed);
+            self.answered_ms.store(self.clock.monotonic_ms().get(), Ordering::Relaxed);
         }
     }
 
@@ -231,7 +231,7 @@ impl BrokerLifecycle {
                 }
 
                 let mut core = self.core.lock();
-                core.registered(self.clock.raw_monotonic_ms(), response);
+                core.registered(self.clock.monotonic_ms().get(), response);
                 self.publish(&core);
             }
             LifecycleRequest::Heartbeat(heartbeat) => {
@@ -240,7 +240,7 @@ impl BrokerLifecycle {
                 self.record_response(response.err());
 
                 let mut core = self.core.lock();
-                core.heartbeat_answered(self.clock.raw_monotonic_ms(), response);
+                core.heartbeat_answered(self.clock.monotonic_ms().get(), response);
                 self.publish(&core);
             }
         }
@@ -263,11 +263,11 @@ async fn register(options: &LifecycleOptions) -> Result<i64, RequestFailure> {
     let response = response.map_err(|error| no_response(options, "register", &error))?;
     match ErrorCode::try_from_code(response.error_code) {
         None => {
-            klamm_base::info!(epoch = response.broker_epoch, "registered broker");
+            tracing::info!(epoch = response.broker_epoch, "registered broker");
             Ok(response.broker_epoch)
         }
         Some(code) => {
-            klamm_base::warn!(code = name(code), "broker registration refused");
+            tracing::warn!(code = name(code), "broker registration refused");
             Err(RequestFailure::Error(code))
         }
     }
@@ -302,15 +302,13 @@ async fn send_heartbeat(
     heartbeat: LifecycleHeartbeat,
     cordoned_log_dirs: Option<Vec<Uuid>>,
 ) -> Result<LifecycleHeartbeatReply, RequestFailure> {
-    let request = BrokerHeartbeatRequest {
-        broker_id: options.registration.broker_id,
-        broker_epoch: heartbeat.broker_epoch.get(),
-        current_metadata_offset: heartbeat.current_metadata_offset,
-        want_fence: heartbeat.want_fence,
-        want_shut_down: heartbeat.want_shut_down,
-        cordoned_log_dirs,
-        ..BrokerHeartbeatRequest::default()
-    };
+    let request = BrokerHeartbeatRequest::default()
+        .with_broker_id(options.registration.broker_id.into())
+        .with_broker_epoch(heartbeat.broker_epoch.get())
+        .with_current_metadata_offset(heartbeat.current_metadata_offset)
+        .with_want_fence(heartbeat.want_fence)
+        .with_want_shut_down(heartbeat.want_shut_down)
+        .with_cordoned_log_dirs(cordoned_log_dirs);
 
     let response = options.channel.call(request, 0..=2, options.request_timeout_ms).await;
     let response = response.map_err(|error| no_response(options, "send a heartbeat", &error))?;
@@ -321,7 +319,7 @@ async fn send_heartbeat(
             should_shut_down: response.should_shut_down,
         }),
         Some(code) => {
-            klamm_base::warn!(code = name(code), "heartbeat refused");
+            tracing::warn!(code = name(code), "heartbeat refused");
             Err(RequestFailure::Error(code))
         }
     }
@@ -329,7 +327,7 @@ async fn send_heartbeat(
 
 /// Logs that the controller has not responded.
 fn no_response(options: &LifecycleOptions, what: &str, error: &ClientError) -> RequestFailure {
-    klamm_base::warn!(controller = options.channel.destination(), %error, "cannot {what}");
+    tracing::warn!(controller = options.channel.destination(), %error, "cannot {what}");
     RequestFailure::NoResponse
 }
 

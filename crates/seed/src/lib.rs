@@ -22,7 +22,7 @@ mod topics;
 pub mod write;
 mod yaml;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -34,8 +34,7 @@ pub use encoding::subject_of;
 use encoding::{AS_TYPED, Serializers};
 use klamm_base::clock::Clock;
 use klamm_base::types::TimestampMs;
-use klamm_client::client_config::ClientConfig;
-use klamm_client::cluster::{Bootstrap, Cluster};
+use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
 use klamm_client::groups::{self, Committer};
 use klamm_client::reader::extents;
@@ -54,16 +53,10 @@ pub struct SeedSummary {
     pub has_skipped: bool,
 }
 
-/// Fills the cluster of this broker, and returns a summary. Warnings are logged.
+/// Fills a cluster, and returns a summary. The client connects once the file is read. Warnings are logged.
 ///
 /// # Errors
 /// A message with the line of the file, or the error of the broker.
-pub async fn fill_from(file: &Path, broker: &str) -> Result<String, Box<dyn std::error::Error>> {
-    let config = ClientConfig::new(&BTreeMap::new(), CLIENT_ID)?;
-    Ok(fill(file, Cluster::connect(&Bootstrap::Brokers(broker.to_owned()), config), &mut |_, _| {}).await?)
-}
-
-/// Like [`fill_from`], with a client that connects once the file is read.
 pub async fn fill(
     file: &Path,
     client: impl Future<Output = Result<Arc<Cluster>, Failure>>,
@@ -72,7 +65,7 @@ pub async fn fill(
     let mut warnings = Vec::new();
     let summary = read_and_apply(file, client, None, false, filter, &mut warnings).await;
     for warning in warnings {
-        klamm_base::warn!(%warning, "seed not applied as written");
+        tracing::warn!(%warning, "seed not applied as written");
     }
     Ok(summary?.text)
 }

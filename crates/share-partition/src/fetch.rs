@@ -15,7 +15,7 @@ use super::in_flight::{AcquireMode, AcquireRequest, Acquired, AcquiredRange, Fet
 use super::leader::{FetchLock, FetchLockResult, ShareGroupSettings, SharePartitionLeader};
 use super::manager::SharePartitionManager;
 use super::sessions::{ShareMember, TopicIdPartition};
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::MonotonicMs;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::metrics::ShareGroupCounts;
 use klamm_base::types::Offset;
@@ -145,7 +145,7 @@ impl SharePartitionManager {
         let watch = Arc::new(PartitionWatch::default());
 
         let deadline = clock.monotonic_ms() + fetch.wait_ms_max.max(0);
-        let mut deadline = std::pin::pin!(clock.sleep_to(deadline));
+        let mut deadline = std::pin::pin!(clock.sleep_until(deadline));
         let mut is_last = fetch.wait_ms_max <= 0;
         let mut is_watching = false;
 

@@ -18,7 +18,7 @@ use super::in_flight::{
 };
 use super::persister::Persister;
 use klamm_base::clock::VirtualClock;
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::metrics::{InFlightCounts, ShareMetrics, SharePartitionCounts};
 use klamm_base::types::{LeaderEpoch, Offset};
@@ -301,7 +301,7 @@ impl SharePartitionLeader {
                     Err(error) => {
                         let group = &*self.key.group_id;
                         let partition = self.log.name();
-                        klamm_base::warn!(group, partition, %error, "cannot load share partition");
+                        tracing::warn!(group, partition, %error, "cannot load share partition");
                         SharePartitionPhase::Closed(error)
                     }
                 };
@@ -653,7 +653,7 @@ impl SharePartitionLeader {
         if let Err(error) = written {
             let group = &*self.key.group_id;
             let partition = self.log.name();
-            klamm_base::warn!(group, partition, %error, "cannot write share partition state");
+            tracing::warn!(group, partition, %error, "cannot write share partition state");
             if ends_leadership(error.code) {
                 self.fence(error.clone());
             }
@@ -768,7 +768,7 @@ async fn run_timer(leader: Weak<SharePartitionLeader>, clock: VirtualClock) {
     while let Some(this) = leader.upgrade() {
         let Some(at_ms) = this.inner.lock().timer_at_ms else { return };
         tokio::select! {
-            () = clock.sleep_to(at_ms) => {
+            () = clock.sleep_until(at_ms) => {
                 if this.time_out().is_none() {
                     return;
                 }

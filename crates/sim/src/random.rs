@@ -1,5 +1,7 @@
 //! Random numbers of the simulation.
 
+use std::convert::Infallible;
+
 /// Random numbers that follow from a seed, on every machine and in every version (SplitMix64).
 #[derive(Clone, Debug)]
 pub(crate) struct Random(u64);
@@ -45,19 +47,22 @@ impl Random {
     }
 }
 
-impl rand::RngCore for Random {
-    fn next_u32(&mut self) -> u32 {
-        (Self::next_u64(self) >> 32) as u32
+impl rand::TryRng for Random {
+    type Error = Infallible;
+
+    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+        Ok((self.next_u64() >> 32) as u32)
     }
 
-    fn next_u64(&mut self) -> u64 {
-        Self::next_u64(self)
+    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
+        Ok(self.next_u64())
     }
 
-    fn fill_bytes(&mut self, destination: &mut [u8]) {
+    fn try_fill_bytes(&mut self, destination: &mut [u8]) -> Result<(), Infallible> {
         for chunk in destination.chunks_mut(8) {
-            chunk.copy_from_slice(&Self::next_u64(self).to_le_bytes()[..chunk.len()]);
+            chunk.copy_from_slice(&self.next_u64().to_le_bytes()[..chunk.len()]);
         }
+        Ok(())
     }
 }
 

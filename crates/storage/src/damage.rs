@@ -17,13 +17,11 @@ pub(crate) type SuspectOffsets = BTreeSet<(PartitionId, Offset)>;
 
 impl WriteBatch {
     /// Sets or removes the note about the damage of a log.
-    #[doc(hidden)]
     pub fn note_damage(&mut self, partition: PartitionId, note: Option<Bytes>) {
         self.note(internal_key::LOG_DAMAGE, partition, note);
     }
 
     /// Sets or removes the note about what compaction has removed from a log.
-    #[doc(hidden)]
     pub fn note_gaps(&mut self, partition: PartitionId, note: Option<Bytes>) {
         self.note(internal_key::GAPS, partition, note);
     }
@@ -36,7 +34,6 @@ impl WriteBatch {
         }
     }
 
-    #[doc(hidden)]
     pub fn note_scrub_position(&mut self, (partition, offset): (PartitionId, Offset)) {
         let value = [&partition.0.to_be_bytes()[..], &offset.to_be_bytes()].concat().into();
         self.push(0, WriteOp::Put { key: internal_key::SCRUB_POSITION.to_vec(), value });
@@ -45,13 +42,11 @@ impl WriteBatch {
 
 impl Store {
     /// Reads the notes of [`WriteBatch::note_damage`].
-    #[doc(hidden)]
     pub fn noted_damage(&self) -> Result<Vec<(PartitionId, Bytes)>, StorageError> {
         self.notes(internal_key::LOG_DAMAGE)
     }
 
     /// Reads the notes of [`WriteBatch::note_gaps`].
-    #[doc(hidden)]
     pub fn noted_gaps(&self) -> Result<Vec<(PartitionId, Bytes)>, StorageError> {
         self.notes(internal_key::GAPS)
     }
@@ -70,7 +65,6 @@ impl Store {
     }
 
     /// Reads the note of [`WriteBatch::note_scrub_position`], if there is a readable one.
-    #[doc(hidden)]
     pub fn noted_scrub_position(&self) -> Option<(PartitionId, Offset)> {
         let note = self.shared.database.rocks().ok()?.get(internal_key::SCRUB_POSITION).ok()??;
         let (id, offset) = note.split_first_chunk()?;
@@ -78,7 +72,6 @@ impl Store {
     }
 
     /// Waits until reads of extents have failed, and returns where. Only one task may wait.
-    #[doc(hidden)]
     pub async fn suspects(&self) -> BTreeSet<(PartitionId, Offset)> {
         loop {
             let rocks = self.shared.database.rocks();

@@ -355,7 +355,6 @@ impl StoreReader {
     }
 
     /// Like [`Self::recent_extent`], but does not read a [`LargeExtent`] of more than `bytes_max`.
-    #[doc(hidden)]
     pub fn recent_extent_within(
         &self,
         partition: PartitionId,
@@ -371,7 +370,6 @@ impl StoreReader {
 
     /// Returns the first large extent that holds or follows `offset`, unless more than `within_bytes` precede it.
     /// [`Self::extents`] loads each extent that it reaches, so a reader with a limit asks this first.
-    #[doc(hidden)]
     pub fn next_large_extent(
         &self,
         partition: PartitionId,

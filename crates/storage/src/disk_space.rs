@@ -210,9 +210,9 @@ impl DiskSpace {
         let previous_level = self.level.swap(level, Ordering::AcqRel);
         self.status.set_full((level > OPEN).then(|| self.shortage()), level > LOW);
         if previous_level == OPEN && level > OPEN {
-            klamm_base::error!(free, reserve, "disk nearly full, rejecting writes");
+            tracing::error!(free, reserve, "disk nearly full, rejecting writes");
         } else if previous_level > OPEN && level == OPEN {
-            klamm_base::info!(free, "disk has space again, accepting records");
+            tracing::info!(free, "disk has space again, accepting records");
         }
     }
 

@@ -102,7 +102,6 @@ impl<'a> ExtentIterator<'a> {
     }
 
     /// Keeps errors from `Store::suspects`, for the reader that examines those.
-    #[doc(hidden)]
     #[must_use]
     pub fn unreported(self) -> Self {
         Self { suspect_offset: None, ..self }

@@ -247,7 +247,7 @@ fn block_handles(block: &[u8], has_value_sizes: bool) -> Option<Vec<BlockHandle<
 
 #[cfg(test)]
 mod tests {
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     use super::*;
     use crate::Durability;

@@ -72,9 +72,9 @@ impl MemtableFlusher {
 
         let resized = rocks.resize_memtables(bytes, count);
         match &resized {
-            Ok(()) => klamm_base::debug!(bytes, count, "memtables resized"),
+            Ok(()) => tracing::debug!(bytes, count, "memtables resized"),
             Err(_) if self.is_size_unknown => {}
-            Err(error) => klamm_base::warn!(%error, "cannot resize the memtables, retrying"),
+            Err(error) => tracing::warn!(%error, "cannot resize the memtables, retrying"),
         }
         self.is_size_unknown = resized.is_err();
     }

@@ -1,7 +1,7 @@
 //! Lets a node notice a disk that hangs. Nothing here calls RocksDB or the file system, which would hang too.
 
 use super::Store;
-use klamm_base::clock::{Clock, MonotonicClock as _};
+use klamm_base::clock::Clock;
 
 /// Checks within one timeout. They are counted instead of the time, as a suspended process has not waited for its disk.
 const CHECKS: i64 = 10;

@@ -55,7 +55,7 @@ pub fn run(database: &ReopenableDatabase, status: &StoreStatus) {
             Ok(true) => changed_at = Instant::now(),
             Ok(false) => {}
             Err(error) => {
-                klamm_base::debug!(%error, "cannot index blob files, retrying");
+                tracing::debug!(%error, "cannot index blob files, retrying");
                 continue;
             }
         }
@@ -126,7 +126,7 @@ impl BlobIndexer {
             match index_file(rocks, file, &should_stop) {
                 Ok(true) => done.push(file.number),
                 Err(error) if is_unreadable(&error) => {
-                    klamm_base::warn!(file = file.number, %error, "cannot index a blob file, it is read without sendfile");
+                    tracing::warn!(file = file.number, %error, "cannot index a blob file, it is read without sendfile");
                     self.unreadable.insert(file.number);
                 }
                 stopped_or_failed => {

@@ -90,9 +90,7 @@ pub use database::StoreReader;
 use disk_space::DiskSpace;
 pub use disk_space::WritePurpose;
 pub use extents::ExtentIterator;
-#[doc(hidden)]
 pub use extents::LargeExtent;
-#[doc(hidden)]
 pub use file_check::FileCheck;
 pub use file_part::FilePart;
 use flusher::MemtableFlusher;
@@ -225,7 +223,6 @@ impl Store {
     ///
     /// # Errors
     /// See [`Self::open`].
-    #[doc(hidden)]
     pub fn open_buffered(
         directory: &Path,
         options: &StoreOptions,

@@ -47,12 +47,12 @@ pub(crate) fn on_disk(
     change: impl FnOnce(&mut Options),
 ) -> Result<OpenedDatabase, StorageError> {
     if !options::HAS_FAST_CHECKSUMS {
-        klamm_base::warn!(
+        tracing::warn!(
             "built without CRC32C instructions, checksums are slow: build with RUSTFLAGS=-Ctarget-cpu=native"
         );
     }
     if !klamm_base::platform::FSYNC_FLUSHES_DRIVE && !options::has_full_fsync(&options::CXX_FLAGS) {
-        klamm_base::warn!(
+        tracing::warn!(
             "built without F_FULLFSYNC, a power loss can lose flushed records: build with CXXFLAGS=-DHAVE_FULLFSYNC"
         );
     }
@@ -82,7 +82,7 @@ pub(crate) fn on_disk(
         report_loss(directory, loss, expected.written - recovered.written);
     } else if is_unknown {
         let file = commits::path(directory);
-        klamm_base::warn!(file = %file.display(), "file is missing or corrupt, assuming an unclean shutdown");
+        tracing::warn!(file = %file.display(), "file is missing or corrupt, assuming an unclean shutdown");
     }
     if loss.is_some() || is_unknown {
         // The log is buffered: a kill after the evidence is overwritten would lose the report for good.
@@ -192,10 +192,10 @@ fn last_commit(directory: &Path, db: &DB) -> Result<u64, StorageError> {
 
 fn report_loss(directory: &Path, loss: WriteLoss, commits: u64) {
     if loss == WriteLoss::SystemCrash {
-        klamm_base::warn!(commits, "the system crashed before the last writes were fsynced, they are lost");
+        tracing::warn!(commits, "the system crashed before the last writes were fsynced, they are lost");
         return;
     }
-    klamm_base::error!(
+    tracing::error!(
         commits,
         fsynced = loss == WriteLoss::Synced,
         quarantine = %quarantine::path(directory).display(),

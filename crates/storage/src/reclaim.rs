@@ -94,7 +94,7 @@ impl SpaceReclaimer {
                 Err(_) if self.status.is_closing() || rocks.check_running().is_err() => due_at = now,
                 Err(error) if error.to_string() == last_error => {}
                 Err(error) => {
-                    klamm_base::warn!(%error, "cannot reclaim the space of deleted records, retrying");
+                    tracing::warn!(%error, "cannot reclaim the space of deleted records, retrying");
                     last_error = error.to_string();
                 }
             }
@@ -170,7 +170,7 @@ impl SpaceReclaimer {
             for file in &chosen {
                 match self.rewrite(rocks, file) {
                     Err(error) if is_unreadable(&error) => {
-                        klamm_base::warn!(file = file.number, %error, "cannot rewrite a blob file, retrying in an hour")
+                        tracing::warn!(file = file.number, %error, "cannot rewrite a blob file, retrying in an hour")
                     }
                     result => result?,
                 }

@@ -99,10 +99,10 @@ impl StoreRecoverer {
                 Ok(()) => {
                     *self.failing_since.lock() = None;
                     warned_at = None;
-                    klamm_base::info!("store recovered");
+                    tracing::info!("store recovered");
                 }
                 Err(error) if warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARNING_INTERVAL) => {
-                    klamm_base::warn!(%error, "store not recovered yet, retrying");
+                    tracing::warn!(%error, "store not recovered yet, retrying");
                     warned_at = Some(Instant::now());
                 }
                 Err(_) => {}
@@ -123,7 +123,7 @@ impl StoreRecoverer {
     }
 
     fn give_up(&self, error: StorageError) {
-        klamm_base::error!(%error, "store cannot recover, the process must restart");
+        tracing::error!(%error, "store cannot recover, the process must restart");
         self.status.set_broken(error);
     }
 
@@ -190,8 +190,8 @@ impl StoreRecoverer {
         self.is_stalled.store(reason.is_some(), Ordering::Relaxed);
         if self.status.set_stalled(reason.clone()) {
             match reason {
-                Some(reason) => klamm_base::error!(reason, "refusing records"),
-                None => klamm_base::info!("disk is responding again, accepting records"),
+                Some(reason) => tracing::error!(reason, "refusing records"),
+                None => tracing::info!("disk is responding again, accepting records"),
             }
         }
     }

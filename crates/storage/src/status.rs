@@ -35,14 +35,12 @@ impl StoreHealth {
     }
 
     /// Health as the topics of coordinators see it, which may use half of the disk's reserve.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_state(&self) -> Self {
         Self { full: self.full.clone().filter(|_| self.refuses_state), ..self.clone() }
     }
 
     /// Health as writes for this purpose see it.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_purpose(&self, purpose: WritePurpose) -> Self {
         match purpose {
@@ -58,7 +56,6 @@ impl StoreHealth {
     }
 
     /// True when the store accepts records and can read its state. Otherwise other replicas should lead.
-    #[doc(hidden)]
     pub fn can_lead(&self) -> bool {
         self.accepts_records() && !self.has_damaged_state
     }
@@ -180,7 +177,7 @@ impl StoreStatus {
             is_new
         });
         if is_new {
-            klamm_base::error!(damage, "stored data damaged, replace the disk or restore a backup");
+            tracing::error!(damage, "stored data damaged, replace the disk or restore a backup");
         }
     }
 

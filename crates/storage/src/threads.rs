@@ -57,9 +57,9 @@ impl BackgroundThreads {
                 std::thread::sleep(POLL_INTERVAL);
             }
             if !thread.is_finished() {
-                klamm_base::error!(thread = name, "store thread did not exit");
+                tracing::error!(thread = name, "store thread did not exit");
             } else if thread.join().is_err() {
-                klamm_base::error!(thread = name, "store thread panicked");
+                tracing::error!(thread = name, "store thread panicked");
             }
         }
     }

@@ -359,7 +359,7 @@ impl StoreWriter {
         let Some(thread) = self.thread.lock().take() else { return };
         // A completion may drop the last handle, and the thread cannot join itself.
         if thread.thread().id() != std::thread::current().id() && thread.join().is_err() {
-            klamm_base::error!("writer thread panicked");
+            tracing::error!("writer thread panicked");
         }
     }
 }
@@ -421,7 +421,7 @@ fn run(shared: &WriterContext) {
 
         let is_overloaded = queue.throttle.is_slow() && queue.throttle.behind_since().is_some();
         if is_overloaded && warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARNING_INTERVAL) {
-            klamm_base::warn!("the disk does not keep up, producers and replication are slowed down");
+            tracing::warn!("the disk does not keep up, producers and replication are slowed down");
             warned_at = Some(Instant::now());
         }
     }
@@ -538,7 +538,7 @@ fn fail(shared: &WriterContext, error: StorageError) -> StorageError {
         return failure.clone();
     }
 
-    klamm_base::error!(%error, "write failed, all writes are refused until the store recovers");
+    tracing::error!(%error, "write failed, all writes are refused until the store recovers");
     queue.failure = Some(error.clone());
     shared.has_failed.store(true, Ordering::Release);
     shared.status.failed(error.clone());

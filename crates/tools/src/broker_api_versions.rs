@@ -40,7 +40,7 @@ pub(crate) async fn print_versions(cluster: &Cluster, output: Output<'_>) -> Res
 
         // Under its usual name, klamm's client is exempt from `--kafka-version`. This tool shows what other clients get.
         let mut request = versions_request();
-        request.client_software_name.push_str("-tool");
+        request.client_software_name = format!("{}-tool", request.client_software_name).into();
         match cluster.ask_node(id, request).await {
             Ok(response) => {
                 check(response.error_code, None)?;

@@ -15,7 +15,7 @@ use super::options::join;
 use super::{FAILED, Output};
 use klamm_activity::problems::{self, ClassifiedProblem, PartitionProblems, Replication};
 use klamm_activity::{Query, Report};
-use klamm_base::clock::{Clock, MonotonicClock as _};
+use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::NodeId;
 use klamm_client::admin::configs::{ConfigResourceKind, describe_request};

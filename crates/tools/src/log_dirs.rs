@@ -5,11 +5,11 @@ use std::fmt::Write as _;
 
 use super::options::{Connect, join, json_string};
 use super::{Output, Tool};
+use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::NodeId;
 use klamm_client::admin::nodes::log_dirs;
 use klamm_client::failure::Failure;
-use klamm_protocol::messages::describe_log_dirs::DescribeLogDirsResult;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -76,7 +76,7 @@ fn directory_json(directory: &DescribeLogDirsResult, topics: &BTreeSet<&str>) ->
             continue;
         }
         for partition in &topic.partitions {
-            let name = json_string(&format!("{}-{}", topic.name, partition.partition_index));
+            let name = json_string(&format!("{}-{}", topic.name.0, partition.partition_index));
             let separator = if partitions.is_empty() { "" } else { "," };
             // Writing to a string does not fail.
             let _ = write!(

@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::options::{ConnectAny, join};
 use super::{Output, Tool};
+use kafka_protocol::messages::add_raft_voter_request::{AddRaftVoterRequest, Listener};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, kafka_id, parse_kafka_id};
@@ -22,7 +23,6 @@ use klamm_command::table::print_tabbed;
 use klamm_command::warn;
 use klamm_config::listener::parse_host_port;
 use klamm_config::meta_properties;
-use klamm_protocol::messages::add_raft_voter::{AddRaftVoterListener, AddRaftVoterRequest};
 use klamm_security::acl::Operation;
 
 /// Time that a removal waits for the voters that it needs.
@@ -321,7 +321,7 @@ fn members(replicas: &[ReplicaState], nodes: &[Node]) -> String {
 struct NewController {
     id: NodeId,
     directory_id: uuid::Uuid,
-    listeners: Vec<AddRaftVoterListener>,
+    listeners: Vec<Listener>,
 }
 
 impl NewController {
@@ -362,12 +362,8 @@ impl NewController {
             let address = address.ok_or_else(|| missing(&format!("an address of the listener {name}")))?;
             let (host, port) = parse_host_port(address)?;
             let host = if host.is_empty() { "localhost".to_owned() } else { host };
-            listeners.push(AddRaftVoterListener {
-                name: name.to_uppercase(),
-                host,
-                port,
-                ..AddRaftVoterListener::default()
-            });
+            listeners
+                .push(Listener::default().with_name(name.to_uppercase().into()).with_host(host.into()).with_port(port));
         }
         Ok(Self { id, directory_id: owner.directory_id, listeners })
     }
@@ -375,15 +371,13 @@ impl NewController {
 
 async fn add(connect: &ConnectAny, controller: &NewController) -> Result<(), Failure> {
     let cluster = connect.open().await?;
-    let request = AddRaftVoterRequest {
+    let request = AddRaftVoterRequest::default()
         // The cluster is that of the node that was asked.
-        cluster_id: None,
-        timeout_ms: i32::try_from(cluster.config().request_timeout_ms).unwrap_or(i32::MAX),
-        voter_id: controller.id,
-        voter_directory_id: controller.directory_id,
-        listeners: controller.listeners.clone(),
-        ..AddRaftVoterRequest::default()
-    };
+        .with_cluster_id(None)
+        .with_timeout_ms(i32::try_from(cluster.config().request_timeout_ms).unwrap_or(i32::MAX))
+        .with_voter_id(controller.id)
+        .with_voter_directory_id(controller.directory_id)
+        .with_listeners(controller.listeners.clone());
     let response = cluster.ask_controller(request).await?;
     check(response.error_code, response.error_message.as_deref())
 }

@@ -2,12 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::describe_producers_response::ProducerState;
 use kafka_protocol::messages::describe_transactions_response::TransactionState;
 use kafka_protocol::messages::{ListTransactionsRequest, ProducerId};
 
 use super::options::{Connect, join};
 use super::{Output, Tool};
+use kafka_protocol::messages::write_txn_markers_request::{
+    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
+};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, Offset, TopicPartition};
@@ -16,9 +20,6 @@ use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, check};
 use klamm_client::text;
 use klamm_command::table::print_tabbed;
-use klamm_protocol::messages::write_txn_markers::{
-    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
-};
 
 const MS_PER_MINUTE: i64 = 60_000;
 
@@ -283,20 +284,16 @@ async fn abort(
     partition: &TopicPartition,
     producer: &ProducerState,
 ) -> Result<(), Failure> {
-    let topic = WritableTxnMarkerTopic {
-        name: partition.topic.to_string(),
-        partition_indexes: vec![partition.partition],
-        ..WritableTxnMarkerTopic::default()
-    };
-    let marker = WritableTxnMarker {
-        producer_id: producer.producer_id.0,
-        producer_epoch: i16::try_from(producer.producer_epoch).unwrap_or(i16::MAX),
-        transaction_result: false,
-        topics: vec![topic],
-        coordinator_epoch: producer.coordinator_epoch.max(0),
-        ..WritableTxnMarker::default()
-    };
-    let request = WriteTxnMarkersRequest { markers: vec![marker], ..WriteTxnMarkersRequest::default() };
+    let topic = WritableTxnMarkerTopic::default()
+        .with_name(TopicName(text(&partition.topic)))
+        .with_partition_indexes(vec![partition.partition]);
+    let marker = WritableTxnMarker::default()
+        .with_producer_id(producer.producer_id.0.into())
+        .with_producer_epoch(i16::try_from(producer.producer_epoch).unwrap_or(i16::MAX))
+        .with_transaction_result(false)
+        .with_topics(vec![topic])
+        .with_coordinator_epoch(producer.coordinator_epoch.max(0));
+    let request = WriteTxnMarkersRequest::default().with_markers(vec![marker]);
     cluster
         .retry(|| async {
             let leader = cluster.leader(partition).await?;

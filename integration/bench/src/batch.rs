@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use clap::ValueEnum;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 /// Size of the header of a batch (message format v2).
 pub const HEADER_BYTES: usize = 61;

@@ -20,7 +20,7 @@ use kafka_protocol::messages::{
     MetadataRequest, ProduceRequest, TransactionalId,
 };
 use kafka_protocol::protocol::StrBytes;
-use klamm::log::batch::{BatchBuilder, TRANSACTIONAL};
+use klamm_protocol::batch::{BatchBuilder, TRANSACTIONAL};
 
 const DISK_BYTES: u64 = 1 << 30;
 /// Topic that takes up the disks.

@@ -6,7 +6,7 @@ use integration::cluster::client::name;
 use integration::cluster::{Cluster, Kind, Layout, Voters};
 use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use klamm::log::batch::BatchBuilder;
+use klamm_protocol::batch::BatchBuilder;
 
 const LEADER_NOT_AVAILABLE: i16 = 5;
 

@@ -19,7 +19,7 @@ use kafka_protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 use kafka_protocol::messages::{GroupId, ProduceRequest, TopicName, TransactionalId, TxnOffsetCommitRequest};
-use klamm::log::batch::{BatchBuilder, TRANSACTIONAL};
+use klamm_protocol::batch::{BatchBuilder, TRANSACTIONAL};
 
 /// Response timeout, after which the request is sent again.
 const ANSWER: Duration = Duration::from_secs(3);

@@ -27,7 +27,6 @@ mod command_line;
 mod console_tools;
 mod data_dir;
 mod deleted_topic;
-mod deprecated;
 mod disk_faults;
 mod doctor;
 mod first_start;

@@ -73,7 +73,7 @@ fn a_bucket_without_its_colon_is_a_directory_only_if_an_earlier_release_has_crea
     let scratch = TempDir::new().expect("a temporary directory");
     fs::create_dir_all(scratch.path().join("s3/tier/kafka")).expect("a directory");
     let (_, log) =
-        run(scratch.path(), &format!("{BROKER} {options}"), &[("RUST_LOG", "info,klamm::metadata=debug")]);
+        run(scratch.path(), &format!("{BROKER} {options}"), &[("RUST_LOG", "info,klamm_metadata=debug")]);
     assert!(log.contains("tiered storage is on the local disk") && log.contains("metadata loaded"), "{log}");
 }
 

@@ -2,9 +2,9 @@
 
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::protocol::StrBytes;
-use klamm_protocol::messages::describe_log_dirs::DescribableLogDirTopic;
 use klamm_protocol::messages::*;
 use protocol_tests::server::{Client, Server, batch};
 
@@ -28,12 +28,9 @@ async fn replicas_are_assigned_to_existing_directories_only() {
     let topic = client.create_topic(2, &[]).await;
     assert_eq!(client.produce(9, &topic, 1, Some(batch(&["a", "b"]))).await.error_code, NONE);
 
-    let asked = DescribableLogDirTopic {
-        topic: topic.name.clone(),
-        partitions: vec![1, 0, 9],
-        ..DescribableLogDirTopic::default()
-    };
-    let request = DescribeLogDirsRequest { topics: Some(vec![asked]), ..DescribeLogDirsRequest::default() };
+    let asked =
+        DescribableLogDirTopic::default().with_topic(topic.name.clone()).with_partitions(vec![1, 0, 9]);
+    let request = DescribeLogDirsRequest::default().with_topics(Some(vec![asked]));
     let mut described = client.call(5, &request).await;
     assert_eq!((described.error_code, described.results.len()), (NONE, 1));
     let directory = described.results.remove(0);
@@ -209,7 +206,7 @@ async fn log_levels_are_set_by_broker_logger_resources() {
     const DYNAMIC_BROKER_LOGGER: i8 = 6;
     let server = Server::start().await;
     let mut client = server.connect().await;
-    let logger = if server.is_klamm() { "klamm.net" } else { "kafka.network.SocketServer" };
+    let logger = if server.is_klamm() { "klamm.server.net" } else { "kafka.network.SocketServer" };
     let before = level_of(&mut client, "1", logger).await.unwrap();
     assert_eq!(before.1, DYNAMIC_BROKER_LOGGER);
     assert_eq!(level_of(&mut client, "1", "nobody").await, None);

@@ -342,12 +342,12 @@ async fn failed_logins_and_reauthentications_are_delayed() {
         [("connections.max.reauth.ms", "3600000"), ("connection.failed.authentication.delay.ms", "2000")];
     let server = SecuredServer::start(&["alice"], &config, clock.clone()).await;
     for mut client in [Client::connect(&server.sasl).await, server.connect_as("alice").await] {
-        let began_ms = clock.raw_monotonic_ms();
+        let began_ms = clock.monotonic_ms();
         let mut login = std::pin::pin!(client.log_in_with("alice", "wrong"));
         while tokio::time::timeout(Duration::from_millis(1), &mut login).await.is_err() {
             clock.advance(10);
         }
-        assert!(clock.raw_monotonic_ms() - began_ms >= 2_000);
+        assert!(clock.monotonic_ms() - began_ms >= 2_000);
     }
     server.server.stop().await;
 }

@@ -9,13 +9,13 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::share_fetch_request::{
+    AcknowledgementBatch, FetchPartition as ShareFetchPartition, FetchTopic as ShareFetchTopic,
+};
+use kafka_protocol::messages::streams_group_heartbeat_request::{Subtopology, TopicInfo, Topology};
 use klamm_base::clock::Clock;
 use klamm_base::types::{CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID};
 use klamm_protocol::header::{decode_response_header, encode_request_header};
-use klamm_protocol::messages::share_fetch::{
-    ShareAcknowledgementBatch, ShareFetchPartition, ShareFetchTopic,
-};
-use klamm_protocol::messages::streams_group_heartbeat::{Subtopology, TopicInfo, Topology};
 use klamm_protocol::messages::*;
 use protocol_tests::groups::{coordinator, group, text};
 use protocol_tests::server::{
@@ -217,11 +217,8 @@ async fn a_share_fetch_checks_the_group_first_and_the_topic_after_the_acknowledg
     let mut admin = server.connect_as_admin().await;
     let mut alice = server.connect_as("alice").await;
     let topic = admin.create_topic(3, &[]).await;
-    let mut request = ShareFetchRequest {
-        group_id: Some("g".to_owned()),
-        member_id: Some(String::new()),
-        ..ShareFetchRequest::default()
-    };
+    let mut request =
+        ShareFetchRequest::default().with_group_id(Some("g".to_owned())).with_member_id(Some(String::new()));
     assert_eq!(alice.call(2, &request).await.error_code, GROUP);
 
     add(&mut admin, &[acl_on((3, "g"), ALLOW, READ)]).await;
@@ -232,18 +229,16 @@ async fn a_share_fetch_checks_the_group_first_and_the_topic_after_the_acknowledg
     // The partitions have a valid acknowledgement, an invalid one, and none.
     let mut partitions = Vec::new();
     for (partition_index, acknowledge_type) in [(0, Some(1)), (1, Some(9)), (2, None)] {
-        let batch = acknowledge_type.map(|kind| ShareAcknowledgementBatch {
-            acknowledge_types: vec![kind],
-            ..ShareAcknowledgementBatch::default()
-        });
-        partitions.push(ShareFetchPartition {
-            partition_index,
-            acknowledgement_batches: batch.into_iter().collect(),
-            ..ShareFetchPartition::default()
-        });
+        let batch =
+            acknowledge_type.map(|kind| AcknowledgementBatch::default().with_acknowledge_types(vec![kind]));
+        partitions.push(
+            ShareFetchPartition::default()
+                .with_partition_index(partition_index)
+                .with_acknowledgement_batches(batch.into_iter().collect()),
+        );
     }
     request.share_session_epoch = 1;
-    request.topics = vec![ShareFetchTopic { topic_id: topic.id, partitions, ..ShareFetchTopic::default() }];
+    request.topics = vec![ShareFetchTopic::default().with_topic_id(topic.id).with_partitions(partitions)];
 
     let answer = alice.call(2, &request).await;
     let mut codes: Vec<_> = answer.responses[0]
@@ -366,23 +361,19 @@ async fn internal_topics_of_a_streams_group_need_create() {
     admin.create_topic_named("orders".to_owned(), 1, &[]).await;
     add(&mut admin, &[acl(ALLOW, READ, "*"), acl_on((3, "app"), ALLOW, READ)]).await;
     coordinator(&server.server).await;
-    let subtopology = Subtopology {
-        subtopology_id: "0".to_owned(),
-        source_topics: vec!["orders".to_owned()],
-        state_changelog_topics: vec![TopicInfo { name: "changelog".to_owned(), ..TopicInfo::default() }],
-        ..Subtopology::default()
-    };
-    let join = StreamsGroupHeartbeatRequest {
-        group_id: "app".to_owned(),
-        member_id: "m".to_owned(),
-        rebalance_timeout_ms: 60_000,
-        topology: Some(Topology { subtopologies: vec![subtopology], ..Topology::default() }),
-        active_tasks: Some(Vec::new()),
-        standby_tasks: Some(Vec::new()),
-        warmup_tasks: Some(Vec::new()),
-        process_id: Some("p".to_owned()),
-        ..StreamsGroupHeartbeatRequest::default()
-    };
+    let subtopology = Subtopology::default()
+        .with_subtopology_id("0".to_owned())
+        .with_source_topics(vec!["orders".to_owned()])
+        .with_state_changelog_topics(vec![TopicInfo::default().with_name("changelog".to_owned())]);
+    let join = StreamsGroupHeartbeatRequest::default()
+        .with_group_id("app".to_owned())
+        .with_member_id("m".to_owned())
+        .with_rebalance_timeout_ms(60_000)
+        .with_topology(Some(Topology::default().with_subtopologies(vec![subtopology])))
+        .with_active_tasks(Some(Vec::new()))
+        .with_standby_tasks(Some(Vec::new()))
+        .with_warmup_tasks(Some(Vec::new()))
+        .with_process_id(Some("p".to_owned()));
     let mut alice = server.connect_as("alice").await;
     let changelog = metadata(&["changelog"]).with_allow_auto_topic_creation(false);
     let steps = async {

@@ -7,14 +7,16 @@ use bytes::Bytes;
 use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use kafka_protocol::messages::delete_groups_request::DeleteGroupsRequest;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
     DescribeGroupsRequest, HeartbeatRequest, JoinGroupRequest, ListGroupsRequest, SyncGroupRequest,
     TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
-use klamm_protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use klamm_protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use klamm_protocol::messages::{OffsetCommitRequest, OffsetFetchRequest};
 use protocol_tests::groups::{coordinator, group, text};
 use protocol_tests::server::{Client, PATIENCE, Server, Topic, unique};
@@ -355,37 +357,29 @@ async fn groups_are_described_listed_and_deleted() {
 }
 
 async fn commit(client: &mut Client, version: i16, member: (&str, i32), of: &Member, offset: i64) -> i16 {
-    let partition = OffsetCommitRequestPartition { committed_offset: offset, ..Default::default() };
-    let topic = OffsetCommitRequestTopic {
-        name: if version < 10 { of.topic.wire_name().0.to_string() } else { String::new() },
-        topic_id: if version < 10 { uuid::Uuid::nil() } else { of.topic.id },
-        partitions: vec![partition],
-        ..Default::default()
-    };
-    let request = OffsetCommitRequest {
-        group_id: of.group_id.clone(),
-        member_id: member.0.to_owned(),
-        generation_id_or_member_epoch: member.1,
-        topics: vec![topic],
-        ..Default::default()
-    };
+    let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(if version < 10 { of.topic.wire_name().0.to_string() } else { String::new() })
+        .with_topic_id(if version < 10 { uuid::Uuid::nil() } else { of.topic.id })
+        .with_partitions(vec![partition]);
+    let request = OffsetCommitRequest::default()
+        .with_group_id(of.group_id.clone())
+        .with_member_id(member.0.to_owned())
+        .with_generation_id_or_member_epoch(member.1)
+        .with_topics(vec![topic]);
     client.call(version, &request).await.topics[0].partitions[0].error_code
 }
 
 async fn fetch(client: &mut Client, member: Option<(&str, i32)>, of: &Member) -> Result<i64, i16> {
-    let topics = OffsetFetchRequestTopics {
-        name: of.topic.wire_name().0.to_string(),
-        partition_indexes: vec![0],
-        ..Default::default()
-    };
-    let asked = OffsetFetchRequestGroup {
-        group_id: of.group_id.clone(),
-        member_id: member.map(|(id, _)| id.to_owned()),
-        member_epoch: member.map_or(-1, |(_, epoch)| epoch),
-        topics: Some(vec![topics]),
-        ..Default::default()
-    };
-    let request = OffsetFetchRequest { groups: vec![asked], ..Default::default() };
+    let topics = OffsetFetchRequestTopics::default()
+        .with_name(of.topic.wire_name().0.to_string())
+        .with_partition_indexes(vec![0]);
+    let asked = OffsetFetchRequestGroup::default()
+        .with_group_id(of.group_id.clone())
+        .with_member_id(member.map(|(id, _)| id.to_owned()))
+        .with_member_epoch(member.map_or(-1, |(_, epoch)| epoch))
+        .with_topics(Some(vec![topics]));
+    let request = OffsetFetchRequest::default().with_groups(vec![asked]);
     let group = client.call(9, &request).await.groups.remove(0);
     match group.error_code {
         0 => Ok(group.topics[0].partitions[0].committed_offset),

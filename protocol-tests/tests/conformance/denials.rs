@@ -20,6 +20,7 @@ use kafka_protocol::messages::delete_share_group_state_request as delete_state;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_producers_request::TopicRequest as ProducersTopic;
+use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use kafka_protocol::messages::describe_topic_partitions_request::TopicRequest;
 use kafka_protocol::messages::describe_user_scram_credentials_request::UserName;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
@@ -27,23 +28,26 @@ use kafka_protocol::messages::fetch_request::ReplicaState;
 use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
 use kafka_protocol::messages::initialize_share_group_state_request as initialize_state;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopic};
 use kafka_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use kafka_protocol::messages::read_share_group_state_request as read_state;
-use klamm_base::clock::Clock;
-use klamm_protocol::header::encode_request_header;
-use klamm_protocol::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
-use klamm_protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use klamm_protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopic};
-use klamm_protocol::messages::read_share_group_state_summary::{
-    ReadStateSummaryData, ReadStateSummaryPartition,
+use kafka_protocol::messages::read_share_group_state_summary_request::{
+    PartitionData as ReadStateSummaryPartition, ReadStateSummaryData,
 };
-use klamm_protocol::messages::txn_offset_commit::{
+use kafka_protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
-use klamm_protocol::messages::write_share_group_state::{WriteStateData, WriteStatePartition};
-use klamm_protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
+use kafka_protocol::messages::write_share_group_state_request::{
+    PartitionData as WriteStatePartition, WriteStateData,
+};
+use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+use klamm_base::clock::Clock;
+use klamm_protocol::header::encode_request_header;
 use klamm_protocol::messages::*;
 use klamm_server::api::{ApiEntry, advertised};
 use protocol_tests::groups::{group, text};
@@ -261,12 +265,10 @@ async fn invalid_requests(stranger: &mut Stranger, topic: &Topic) {
     stranger.gets_in(5..=5, &[23], SyncGroupRequest::default().with_group_id(group("g"))).await;
     stranger.gets(&[GROUP], ConsumerGroupDescribeRequest::default().with_group_ids(vec![group("")])).await;
     stranger.gets(&[GROUP], ShareGroupDescribeRequest::default().with_group_ids(vec![group("")])).await;
-    stranger
-        .gets(&[GROUP], StreamsGroupDescribeRequest { group_ids: vec![String::new()], ..Default::default() })
-        .await;
+    stranger.gets(&[GROUP], StreamsGroupDescribeRequest::default().with_group_ids(vec![String::new()])).await;
     stranger.gets(&[GROUP], AlterShareGroupOffsetsRequest::default()).await;
     stranger.gets(&[GROUP], DeleteShareGroupOffsetsRequest::default()).await;
-    stranger.gets(&[42], ShareFetchRequest { group_id: None, ..Default::default() }).await;
+    stranger.gets(&[42], ShareFetchRequest::default().with_group_id(None)).await;
     let missing = Topic { name: String::new(), id: uuid::Uuid::from_u128(7) };
     stranger.gets_in(13..=13, &[UNKNOWN_TOPIC_ID], produce(&missing, None)).await;
     stranger.gets_in(4..=6, &[], FindCoordinatorRequest::default()).await;
@@ -305,26 +307,20 @@ async fn data(stranger: &mut Stranger, topic: &Topic) {
 /// Groups of all kinds.
 async fn groups(stranger: &mut Stranger, topic: &Topic) {
     let partition = OffsetCommitRequestPartition::default();
-    let asked = OffsetCommitRequestTopic {
-        name: topic.name.clone(),
-        topic_id: topic.id,
-        partitions: vec![partition],
-        ..Default::default()
-    };
-    let request = OffsetCommitRequest { group_id: "g".to_owned(), topics: vec![asked], ..Default::default() };
+    let asked = OffsetCommitRequestTopic::default()
+        .with_name(topic.name.clone())
+        .with_topic_id(topic.id)
+        .with_partitions(vec![partition]);
+    let request = OffsetCommitRequest::default().with_group_id("g".to_owned()).with_topics(vec![asked]);
     stranger.gets(&[GROUP], request).await;
-    let asked = OffsetFetchRequestGroup { group_id: "g".to_owned(), ..Default::default() };
+    let asked = OffsetFetchRequestGroup::default().with_group_id("g".to_owned());
     stranger
         .posing_as("several groups")
-        .gets(&[GROUP], OffsetFetchRequest { groups: vec![asked], ..Default::default() })
+        .gets(&[GROUP], OffsetFetchRequest::default().with_groups(vec![asked]))
         .await;
-    let asked = OffsetFetchRequestTopic {
-        name: topic.name.clone(),
-        partition_indexes: vec![0],
-        ..Default::default()
-    };
-    let request =
-        OffsetFetchRequest { group_id: "g".to_owned(), topics: Some(vec![asked]), ..Default::default() };
+    let asked =
+        OffsetFetchRequestTopic::default().with_name(topic.name.clone()).with_partition_indexes(vec![0]);
+    let request = OffsetFetchRequest::default().with_group_id("g".to_owned()).with_topics(Some(vec![asked]));
     stranger.posing_as("one group").gets(&[GROUP], request).await;
     // Coordinators of share partitions exist since version 6.
     for (caller, kind, code, versions) in [
@@ -359,29 +355,22 @@ async fn groups(stranger: &mut Stranger, topic: &Topic) {
     stranger.gets(&[GROUP], ShareGroupDescribeRequest::default().with_group_ids(vec![group("g")])).await;
     let (group_id, member_id) = (Some("g".to_owned()), Some("m".to_owned()));
     let request =
-        ShareFetchRequest { group_id: group_id.clone(), member_id: member_id.clone(), ..Default::default() };
+        ShareFetchRequest::default().with_group_id(group_id.clone()).with_member_id(member_id.clone());
     stranger.gets(&[GROUP], request).await;
-    stranger.gets(&[GROUP], ShareAcknowledgeRequest { group_id, member_id, ..Default::default() }).await;
-    let asked = DescribeShareGroupOffsetsRequestGroup {
-        group_id: "g".to_owned(),
-        topics: None,
-        ..Default::default()
-    };
     stranger
-        .gets(&[GROUP], DescribeShareGroupOffsetsRequest { groups: vec![asked], ..Default::default() })
+        .gets(&[GROUP], ShareAcknowledgeRequest::default().with_group_id(group_id).with_member_id(member_id))
         .await;
+    let asked =
+        DescribeShareGroupOffsetsRequestGroup::default().with_group_id("g".to_owned()).with_topics(None);
+    stranger.gets(&[GROUP], DescribeShareGroupOffsetsRequest::default().with_groups(vec![asked])).await;
     stranger.gets(&[GROUP], AlterShareGroupOffsetsRequest::default().with_group_id(group("g"))).await;
     stranger.gets(&[GROUP], DeleteShareGroupOffsetsRequest::default().with_group_id(group("g"))).await;
-    let request = StreamsGroupHeartbeatRequest {
-        group_id: "g".to_owned(),
-        member_id: "m".to_owned(),
-        ..Default::default()
-    };
-    stranger.gets(&[GROUP], request).await;
     let request =
-        StreamsGroupTopologyDescriptionUpdateRequest { group_id: "g".to_owned(), ..Default::default() };
+        StreamsGroupHeartbeatRequest::default().with_group_id("g".to_owned()).with_member_id("m".to_owned());
     stranger.gets(&[GROUP], request).await;
-    let request = StreamsGroupDescribeRequest { group_ids: vec!["g".to_owned()], ..Default::default() };
+    let request = StreamsGroupTopologyDescriptionUpdateRequest::default().with_group_id("g".to_owned());
+    stranger.gets(&[GROUP], request).await;
+    let request = StreamsGroupDescribeRequest::default().with_group_ids(vec!["g".to_owned()]);
     stranger.gets(&[GROUP], request).await;
 }
 
@@ -399,24 +388,17 @@ async fn share_state(stranger: &mut Stranger, topic: &Topic) {
     let asked = delete_state::DeleteStateData::default().with_topic_id(topic.id);
     let request = DeleteShareGroupStateRequest::default().with_group_id(text("g"));
     stranger.gets(&[CLUSTER], request.with_topics(vec![asked.with_partitions(vec![partition])])).await;
-    let asked = WriteStateData {
-        topic_id: topic.id,
-        partitions: vec![WriteStatePartition::default()],
-        ..Default::default()
-    };
+    let asked = WriteStateData::default()
+        .with_topic_id(topic.id)
+        .with_partitions(vec![WriteStatePartition::default()]);
     let request =
-        WriteShareGroupStateRequest { group_id: "g".to_owned(), topics: vec![asked], ..Default::default() };
+        WriteShareGroupStateRequest::default().with_group_id("g".to_owned()).with_topics(vec![asked]);
     stranger.gets(&[CLUSTER], request).await;
-    let asked = ReadStateSummaryData {
-        topic_id: topic.id,
-        partitions: vec![ReadStateSummaryPartition::default()],
-        ..Default::default()
-    };
-    let request = ReadShareGroupStateSummaryRequest {
-        group_id: "g".to_owned(),
-        topics: vec![asked],
-        ..Default::default()
-    };
+    let asked = ReadStateSummaryData::default()
+        .with_topic_id(topic.id)
+        .with_partitions(vec![ReadStateSummaryPartition::default()]);
+    let request =
+        ReadShareGroupStateSummaryRequest::default().with_group_id("g".to_owned()).with_topics(vec![asked]);
     stranger.gets(&[CLUSTER], request).await;
 }
 
@@ -450,23 +432,19 @@ async fn transactions(stranger: &mut Stranger, topic: &Topic) {
     let request = AddOffsetsToTxnRequest::default().with_transactional_id(id()).with_group_id(group("g"));
     stranger.gets(&[TRANSACTIONAL_ID], request).await;
     stranger.gets(&[TRANSACTIONAL_ID], EndTxnRequest::default().with_transactional_id(id())).await;
-    let asked = TxnOffsetCommitRequestTopic {
-        name: topic.name.clone(),
-        topic_id: topic.id,
-        partitions: vec![TxnOffsetCommitRequestPartition::default()],
-        ..TxnOffsetCommitRequestTopic::default()
-    };
-    let request = TxnOffsetCommitRequest {
-        transactional_id: id().to_string(),
-        group_id: "g".to_owned(),
-        topics: vec![asked],
-        ..TxnOffsetCommitRequest::default()
-    };
+    let asked = TxnOffsetCommitRequestTopic::default()
+        .with_name(topic.name.clone())
+        .with_topic_id(topic.id)
+        .with_partitions(vec![TxnOffsetCommitRequestPartition::default()]);
+    let request = TxnOffsetCommitRequest::default()
+        .with_transactional_id(id().to_string())
+        .with_group_id("g".to_owned())
+        .with_topics(vec![asked]);
     stranger.gets(&[TRANSACTIONAL_ID], request).await;
     let asked =
-        WritableTxnMarkerTopic { name: topic.name.clone(), partition_indexes: vec![0], ..Default::default() };
-    let marker = WritableTxnMarker { producer_id: 1, topics: vec![asked], ..Default::default() };
-    stranger.gets(&[CLUSTER], WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() }).await;
+        WritableTxnMarkerTopic::default().with_name(topic.name.clone()).with_partition_indexes(vec![0]);
+    let marker = WritableTxnMarker::default().with_producer_id(1).with_topics(vec![asked]);
+    stranger.gets(&[CLUSTER], WriteTxnMarkersRequest::default().with_markers(vec![marker])).await;
     let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![id()]);
     stranger.gets(&[TRANSACTIONAL_ID], request).await;
     stranger.gets(&[], ListTransactionsRequest::default()).await;
@@ -538,7 +516,7 @@ async fn administration(stranger: &mut Stranger, topic: &Topic) {
     let asked = AlterReplicaLogDirTopic::default().with_name(topic.wire_name()).with_partitions(vec![0]);
     let asked = AlterReplicaLogDir::default().with_path(text("/x")).with_topics(vec![asked]);
     stranger.gets(&[CLUSTER], AlterReplicaLogDirsRequest::default().with_dirs(vec![asked])).await;
-    let all = DescribeLogDirsRequest { topics: None, ..Default::default() };
+    let all = DescribeLogDirsRequest::default().with_topics(None);
     stranger.gets_in(3..=5, &[CLUSTER], all.clone()).await;
     // There is no field for the error before.
     stranger.gets_in(1..=2, &[], all).await;
@@ -551,8 +529,8 @@ async fn administration(stranger: &mut Stranger, topic: &Topic) {
     stranger.gets(&[CLUSTER], DescribeQuorumRequest::default()).await;
     stranger.gets(&[CLUSTER], UpdateFeaturesRequest::default()).await;
     stranger.gets(&[CLUSTER], UnregisterBrokerRequest::default().with_broker_id(99.into())).await;
-    stranger.gets(&[CLUSTER], UnregisterControllerRequest { controller_id: 99, ..Default::default() }).await;
-    stranger.gets(&[CLUSTER], AddRaftVoterRequest { voter_id: 5, ..Default::default() }).await;
+    stranger.gets(&[CLUSTER], UnregisterControllerRequest::default().with_controller_id(99)).await;
+    stranger.gets(&[CLUSTER], AddRaftVoterRequest::default().with_voter_id(5)).await;
     stranger.gets(&[CLUSTER], RemoveRaftVoterRequest::default().with_voter_id(5)).await;
     let request = DescribeClusterRequest::default().with_include_cluster_authorized_operations(true);
     let expected: &[i16] = if stranger.route == Route::Controller { &[CLUSTER] } else { &[] };

@@ -1,7 +1,7 @@
 //! Messages and records as encoded by Apache Kafka's own classes, for every API and version.
 
 use bytes::{Bytes, BytesMut};
-use klamm_coordinator::group::group_record::Record;
+use klamm_coordinator::group::group_record::OffsetsTopicRecord;
 use klamm_protocol::guard;
 use klamm_protocol::header::{RequestHeader, encode_response_header, response_header_size};
 use protocol_tests::golden::{self, Kind, Sample};
@@ -135,7 +135,7 @@ fn offset_and_classic_group_records_are_encoded_as_in_kafka() {
         for (value, key) in values.iter().zip(keys.iter().cycle()) {
             let (key, version) = (prefixed(key.number, &key.bytes), value.version);
             let value = prefixed(version, &value.bytes);
-            let record = Record::decode(key.clone(), Some(value.clone())).unwrap().unwrap();
+            let record = OffsetsTopicRecord::decode(key.clone(), Some(value.clone())).unwrap().unwrap();
             let (key_again, value_again) = record.encode().unwrap();
             assert_eq!(key_again, key);
             // Current versions must be encoded to the same bytes, older ones to an equivalent value. Unknown tagged
@@ -145,7 +145,7 @@ fn offset_and_classic_group_records_are_encoded_as_in_kafka() {
                 assert_eq!(value_again.as_ref(), Some(&value), "{kind} {version}");
                 same += 1;
             }
-            assert_eq!(Record::decode(key_again, value_again).unwrap(), Some(record));
+            assert_eq!(OffsetsTopicRecord::decode(key_again, value_again).unwrap(), Some(record));
         }
     }
     assert!(same >= 8);
@@ -179,7 +179,7 @@ fn a_member_of_the_consumer_protocol_is_stored_with_null_classic_metadata() {
         |tags: &[u8]| Bytes::from([&b"\0\0\0\0\x02c\x02h\x02\x02t\x02e\0\0\0\x07\0"[..], tags].concat());
     let of_kafka = value(b"\x01\0\x01\0");
     for stored in [of_kafka.clone(), value(b"\0")] {
-        let record = Record::decode(key.clone(), Some(stored)).unwrap().unwrap();
+        let record = OffsetsTopicRecord::decode(key.clone(), Some(stored)).unwrap().unwrap();
         assert_eq!(record.encode().unwrap().1.as_ref(), Some(&of_kafka));
     }
 }
@@ -206,13 +206,13 @@ fn check_group_records(kinds: &[&str]) -> usize {
         let values = golden::load("group", &format!("{kind}Value"));
         for (value, key) in values.iter().zip(keys.iter().cycle()) {
             let (key, value) = (prefixed(key.number, &key.bytes), prefixed(value.version, &value.bytes));
-            let record = Record::decode(key.clone(), Some(value.clone())).unwrap().unwrap();
+            let record = OffsetsTopicRecord::decode(key.clone(), Some(value.clone())).unwrap().unwrap();
             let (key_again, value_again) = record.encode().unwrap();
             assert_eq!(key_again, key, "{kind}");
             // Random values differ from real ones: duplicate or unsorted topics, and missing partition epochs.
             same += usize::from(value_again.as_ref() == Some(&value));
-            assert_eq!(Record::decode(key_again, value_again).unwrap(), Some(record), "{kind}");
-            let gone = Record::decode(key.clone(), None).unwrap().unwrap();
+            assert_eq!(OffsetsTopicRecord::decode(key_again, value_again).unwrap(), Some(record), "{kind}");
+            let gone = OffsetsTopicRecord::decode(key.clone(), None).unwrap().unwrap();
             assert_eq!(gone.encode().unwrap(), (key, None), "{kind}");
         }
     }

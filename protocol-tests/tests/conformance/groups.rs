@@ -5,19 +5,22 @@ use bytes::Bytes;
 use kafka_protocol::messages::delete_groups_request::DeleteGroupsRequest;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use kafka_protocol::messages::offset_delete_request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
+use kafka_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+};
+use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponsePartitions;
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use kafka_protocol::messages::{
     DescribeGroupsRequest, FindCoordinatorRequest, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse,
     LeaveGroupRequest, ListGroupsRequest, OffsetDeleteRequest, SyncGroupRequest, SyncGroupResponse,
 };
 use kafka_protocol::protocol::StrBytes;
-use klamm_protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use klamm_protocol::messages::offset_fetch::{
-    OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics, OffsetFetchResponsePartitions,
-};
 use klamm_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest};
 use protocol_tests::groups::{coordinator, group, text};
 use protocol_tests::server::{Client, Server, Topic, decode_response, unique};
@@ -278,24 +281,18 @@ async fn members_leave_singly_or_in_batches() {
 }
 
 fn commit_request(version: i16, member: &Member, topic: &Topic, offset: i64) -> OffsetCommitRequest {
-    let partition = OffsetCommitRequestPartition {
-        committed_offset: offset,
-        committed_metadata: Some("note".to_owned()),
-        ..OffsetCommitRequestPartition::default()
-    };
-    let named = OffsetCommitRequestTopic {
-        name: if version < 10 { topic.name.clone() } else { String::new() },
-        topic_id: if version < 10 { Uuid::nil() } else { topic.id },
-        partitions: vec![partition],
-        ..OffsetCommitRequestTopic::default()
-    };
-    OffsetCommitRequest {
-        group_id: member.group_id.clone(),
-        generation_id_or_member_epoch: member.generation_id,
-        member_id: member.member_id.to_string(),
-        topics: vec![named],
-        ..OffsetCommitRequest::default()
-    }
+    let partition = OffsetCommitRequestPartition::default()
+        .with_committed_offset(offset)
+        .with_committed_metadata(Some("note".to_owned()));
+    let named = OffsetCommitRequestTopic::default()
+        .with_name(if version < 10 { topic.name.clone() } else { String::new() })
+        .with_topic_id(if version < 10 { Uuid::nil() } else { topic.id })
+        .with_partitions(vec![partition]);
+    OffsetCommitRequest::default()
+        .with_group_id(member.group_id.clone())
+        .with_generation_id_or_member_epoch(member.generation_id)
+        .with_member_id(member.member_id.to_string())
+        .with_topics(vec![named])
 }
 
 fn only_code(answer: &OffsetCommitResponse) -> i16 {
@@ -359,33 +356,33 @@ async fn fetch(
     let request = if old {
         let name = topic.map(|topic| topic.name.clone());
         let topics = name.map(|name| {
-            vec![OffsetFetchRequestTopic { name, partition_indexes: partitions, ..Default::default() }]
+            vec![OffsetFetchRequestTopic::default().with_name(name).with_partition_indexes(partitions)]
         });
-        OffsetFetchRequest { group_id: group_id.to_owned(), topics, ..Default::default() }
+        OffsetFetchRequest::default().with_group_id(group_id.to_owned()).with_topics(topics)
     } else {
         let topics = topic.map(|topic| {
-            vec![OffsetFetchRequestTopics {
-                name: if version < 10 { topic.name.clone() } else { String::new() },
-                topic_id: if version < 10 { Uuid::nil() } else { topic.id },
-                partition_indexes: partitions,
-                ..Default::default()
-            }]
+            vec![
+                OffsetFetchRequestTopics::default()
+                    .with_name(if version < 10 { topic.name.clone() } else { String::new() })
+                    .with_topic_id(if version < 10 { Uuid::nil() } else { topic.id })
+                    .with_partition_indexes(partitions),
+            ]
         });
-        let asked = OffsetFetchRequestGroup { group_id: group_id.to_owned(), topics, ..Default::default() };
-        OffsetFetchRequest { groups: vec![asked], ..Default::default() }
+        let asked = OffsetFetchRequestGroup::default().with_group_id(group_id.to_owned()).with_topics(topics);
+        OffsetFetchRequest::default().with_groups(vec![asked])
     };
     let answer = client.call(version, &request).await;
     assert_eq!(answer.error_code, 0);
     assert!(answer.groups.iter().all(|group| group.error_code == 0 && group.group_id == group_id));
     let new = answer.groups.into_iter().flat_map(|group| group.topics).flat_map(|topic| topic.partitions);
     let old = answer.topics.into_iter().flat_map(|topic| topic.partitions);
-    let old = old.map(|partition| OffsetFetchResponsePartitions {
-        partition_index: partition.partition_index,
-        committed_offset: partition.committed_offset,
-        committed_leader_epoch: partition.committed_leader_epoch,
-        metadata: partition.metadata,
-        error_code: partition.error_code,
-        ..Default::default()
+    let old = old.map(|partition| {
+        OffsetFetchResponsePartitions::default()
+            .with_partition_index(partition.partition_index)
+            .with_committed_offset(partition.committed_offset)
+            .with_committed_leader_epoch(partition.committed_leader_epoch)
+            .with_metadata(partition.metadata)
+            .with_error_code(partition.error_code)
     });
     new.chain(old).collect()
 }

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::describe_producers_request::TopicRequest as ProducersTopic;
 use kafka_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -9,7 +10,6 @@ use kafka_protocol::messages::{TopicName, TransactionalId};
 use kafka_protocol::protocol::StrBytes;
 use klamm_base::clock::Clock;
 use klamm_protocol::batch::BatchBuilder;
-use klamm_protocol::messages::describe_log_dirs::DescribableLogDirTopic;
 use klamm_protocol::messages::{
     DescribeClusterRequest, DescribeLogDirsRequest, DescribeProducersRequest, DescribeTopicPartitionsRequest,
     InitProducerIdRequest, MetadataRequest, MetadataResponse,
@@ -274,12 +274,9 @@ async fn the_directory_is_described() {
     let topic: Topic = client.create_topic(2, &[]).await;
     client.produce(9, &topic, 1, Some(batch(&["a", "b"]))).await;
     for version in 1..=5 {
-        let asked = DescribableLogDirTopic {
-            topic: topic.name.clone(),
-            partitions: vec![0, 1, 5],
-            ..Default::default()
-        };
-        let request = DescribeLogDirsRequest { topics: Some(vec![asked]), ..Default::default() };
+        let asked =
+            DescribableLogDirTopic::default().with_topic(topic.name.clone()).with_partitions(vec![0, 1, 5]);
+        let request = DescribeLogDirsRequest::default().with_topics(Some(vec![asked]));
         let answer = client.call(version, &request).await;
         let directory = &answer.results[0];
         assert_eq!((directory.error_code, directory.topics.len()), (0, 1));

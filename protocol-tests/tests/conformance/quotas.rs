@@ -260,12 +260,12 @@ impl Time {
     async fn passes<T>(&self, what: impl Future<Output = T>) -> (T, Duration) {
         let began = Instant::now();
         let Some(clock) = &self.0 else { return (what.await, began.elapsed()) };
-        let (mut what, began_ms) = (std::pin::pin!(what), clock.raw_monotonic_ms());
+        let (mut what, began_ms) = (std::pin::pin!(what), clock.monotonic_ms());
         loop {
             tokio::select! {
                 biased;
                 done = &mut what => {
-                    return (done, Duration::from_millis((clock.raw_monotonic_ms() - began_ms).unsigned_abs()));
+                    return (done, Duration::from_millis((clock.monotonic_ms() - began_ms).unsigned_abs()));
                 }
                 // The broker runs in the same thread, and has done everything by then that does not depend on time.
                 () = tokio::time::sleep(Duration::from_millis(20)) => clock.advance(20),

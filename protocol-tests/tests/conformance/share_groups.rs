@@ -8,17 +8,17 @@ use kafka_protocol::messages::alter_share_group_offsets_request::{
 };
 use kafka_protocol::messages::delete_groups_request::DeleteGroupsRequest;
 use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
+use kafka_protocol::messages::describe_share_group_offsets_request::{
+    DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
+};
+use kafka_protocol::messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::{
     AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, DescribeGroupsRequest, JoinGroupRequest,
     ListGroupsRequest, ShareGroupDescribeRequest, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
     TopicName,
 };
-use klamm_protocol::messages::describe_share_group_offsets::{
-    DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
-    DescribeShareGroupOffsetsResponseGroup,
-};
-use klamm_protocol::messages::offset_fetch::OffsetFetchRequestGroup;
 use klamm_protocol::messages::{DescribeShareGroupOffsetsRequest, OffsetFetchRequest};
 use protocol_tests::groups::{coordinator, group, text};
 use protocol_tests::server::{Client, PATIENCE, Server, Topic, batch, unique};
@@ -211,8 +211,8 @@ async fn share_groups_are_refused_by_apis_of_other_group_types() {
     let described = DescribeGroupsRequest::default().with_groups(vec![group(&group_id)]);
     let described = client.call(6, &described).await.groups.remove(0);
     assert_eq!((described.error_code, &*described.group_state), (69, "Dead"));
-    let asked = OffsetFetchRequestGroup { group_id: group_id.clone(), ..OffsetFetchRequestGroup::default() };
-    let fetch = OffsetFetchRequest { groups: vec![asked], ..OffsetFetchRequest::default() };
+    let asked = OffsetFetchRequestGroup::default().with_group_id(group_id.clone());
+    let fetch = OffsetFetchRequest::default().with_groups(vec![asked]);
     assert_eq!(client.call(9, &fetch).await.groups[0].error_code, 0, "it has no committed offsets");
     // Nor is a group of another type a share group.
     let classic = unique("group");
@@ -301,20 +301,17 @@ async fn offsets(
     asked: Option<(&str, Vec<i32>)>,
 ) -> DescribeShareGroupOffsetsResponseGroup {
     let topics = asked.map(|(topic, partitions)| {
-        vec![DescribeShareGroupOffsetsRequestTopic {
-            topic_name: topic.to_owned(),
-            partitions,
-            ..DescribeShareGroupOffsetsRequestTopic::default()
-        }]
+        vec![
+            DescribeShareGroupOffsetsRequestTopic::default()
+                .with_topic_name(topic.to_owned())
+                .with_partitions(partitions),
+        ]
     });
-    let request = DescribeShareGroupOffsetsRequest {
-        groups: vec![DescribeShareGroupOffsetsRequestGroup {
-            group_id: group_id.to_owned(),
-            topics,
-            ..DescribeShareGroupOffsetsRequestGroup::default()
-        }],
-        ..DescribeShareGroupOffsetsRequest::default()
-    };
+    let request = DescribeShareGroupOffsetsRequest::default().with_groups(vec![
+        DescribeShareGroupOffsetsRequestGroup::default()
+            .with_group_id(group_id.to_owned())
+            .with_topics(topics),
+    ]);
     client.call(version, &request).await.groups.remove(0)
 }
 

@@ -12,20 +12,21 @@ use kafka_protocol::messages::read_share_group_state_request::{
     PartitionData as ReadPartition, ReadStateData,
 };
 use kafka_protocol::messages::read_share_group_state_response::PartitionResult;
+use kafka_protocol::messages::read_share_group_state_summary_request::{
+    PartitionData as ReadStateSummaryPartition, ReadStateSummaryData,
+};
+use kafka_protocol::messages::read_share_group_state_summary_response::PartitionResult as ReadStateSummaryPartitionResult;
+use kafka_protocol::messages::write_share_group_state_request::{
+    PartitionData as WriteStatePartition, StateBatch, WriteStateData,
+};
 use kafka_protocol::messages::{
     DeleteShareGroupStateRequest, FetchRequest, FindCoordinatorRequest, InitializeShareGroupStateRequest,
     MetadataRequest, ReadShareGroupStateRequest, TopicName,
 };
 use klamm_base::types::{SHARE_GROUP_STATE_TOPIC, coordinator_partition};
-use klamm_coordinator::share_state::share_state_record::{Record, Value};
+use klamm_coordinator::share_state::share_state_record::{ShareStateRecord, ShareStateValue};
 use klamm_coordinator::share_state::types::SharePartition;
 use klamm_protocol::batch::BatchView;
-use klamm_protocol::messages::read_share_group_state_summary::{
-    ReadStateSummaryData, ReadStateSummaryPartition, ReadStateSummaryPartitionResult,
-};
-use klamm_protocol::messages::write_share_group_state::{
-    WriteStateBatch, WriteStateData, WriteStatePartition,
-};
 use klamm_protocol::messages::{ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest};
 use protocol_tests::groups::text;
 use protocol_tests::server::{Client, Server, unique};
@@ -102,17 +103,13 @@ impl Share {
     }
 
     async fn write(&mut self, version: i16, change: WriteStatePartition) -> i16 {
-        let partition = WriteStatePartition { partition: self.share_partition.partition, ..change };
-        let topic = WriteStateData {
-            topic_id: self.share_partition.topic_id,
-            partitions: vec![partition],
-            ..Default::default()
-        };
-        let request = WriteShareGroupStateRequest {
-            group_id: self.share_partition.group_id.to_string(),
-            topics: vec![topic],
-            ..Default::default()
-        };
+        let partition = change.with_partition(self.share_partition.partition);
+        let topic = WriteStateData::default()
+            .with_topic_id(self.share_partition.topic_id)
+            .with_partitions(vec![partition]);
+        let request = WriteShareGroupStateRequest::default()
+            .with_group_id(self.share_partition.group_id.to_string())
+            .with_topics(vec![topic]);
         self.client.call(version, &request).await.results[0].partitions[0].error_code
     }
 
@@ -128,21 +125,15 @@ impl Share {
     }
 
     async fn summary(&mut self, version: i16) -> ReadStateSummaryPartitionResult {
-        let partition = ReadStateSummaryPartition {
-            partition: self.share_partition.partition,
-            leader_epoch: -1,
-            ..Default::default()
-        };
-        let topic = ReadStateSummaryData {
-            topic_id: self.share_partition.topic_id,
-            partitions: vec![partition],
-            ..Default::default()
-        };
-        let request = ReadShareGroupStateSummaryRequest {
-            group_id: self.share_partition.group_id.to_string(),
-            topics: vec![topic],
-            ..Default::default()
-        };
+        let partition = ReadStateSummaryPartition::default()
+            .with_partition(self.share_partition.partition)
+            .with_leader_epoch(-1);
+        let topic = ReadStateSummaryData::default()
+            .with_topic_id(self.share_partition.topic_id)
+            .with_partitions(vec![partition]);
+        let request = ReadShareGroupStateSummaryRequest::default()
+            .with_group_id(self.share_partition.group_id.to_string())
+            .with_topics(vec![topic]);
         self.client.call(version, &request).await.results.remove(0).partitions.remove(0)
     }
 
@@ -168,7 +159,7 @@ impl Share {
         let mut values = Vec::new();
         for batch in BatchView::all(&bytes).map(Result::unwrap) {
             for record in batch.records().unwrap().map(Result::unwrap) {
-                let decoded = Record::decode(record.key.unwrap(), record.value).unwrap().unwrap();
+                let decoded = ShareStateRecord::decode(record.key.unwrap(), record.value).unwrap().unwrap();
                 if decoded.key == self.share_partition {
                     values.push(decoded.value);
                 }
@@ -179,22 +170,20 @@ impl Share {
 }
 
 fn change(state_epoch: i32, leader_epoch: i32, start_offset: i64, complete: i32) -> WriteStatePartition {
-    WriteStatePartition {
-        state_epoch,
-        leader_epoch,
-        start_offset,
-        delivery_complete_count: complete,
-        ..Default::default()
-    }
+    WriteStatePartition::default()
+        .with_state_epoch(state_epoch)
+        .with_leader_epoch(leader_epoch)
+        .with_start_offset(start_offset)
+        .with_delivery_complete_count(complete)
 }
 
-fn batches(of: &[(i64, i64, i8, i16)]) -> Vec<WriteStateBatch> {
-    let batch = |(first_offset, last_offset, delivery_state, delivery_count): &_| WriteStateBatch {
-        first_offset: *first_offset,
-        last_offset: *last_offset,
-        delivery_state: *delivery_state,
-        delivery_count: *delivery_count,
-        ..Default::default()
+fn batches(of: &[(i64, i64, i8, i16)]) -> Vec<StateBatch> {
+    let batch = |(first_offset, last_offset, delivery_state, delivery_count): &_| {
+        StateBatch::default()
+            .with_first_offset(*first_offset)
+            .with_last_offset(*last_offset)
+            .with_delivery_state(*delivery_state)
+            .with_delivery_count(*delivery_count)
     };
     of.iter().map(batch).collect()
 }
@@ -216,7 +205,7 @@ async fn a_share_partition_is_initialized_read_written_and_deleted() {
         (0, 1, -1, 0)
     );
     let new = batches(&[(10, 19, 2, 1), (15, 15, 0, 2), (20, 29, 2, 1)]);
-    assert_eq!(share.write(1, WriteStatePartition { state_batches: new, ..change(1, 3, 10, 19) }).await, 0);
+    assert_eq!(share.write(1, change(1, 3, 10, 19).with_state_batches(new)).await, 0);
     let read = share.read(3).await;
     let known: Vec<_> = read
         .state_batches
@@ -248,9 +237,9 @@ async fn a_share_partition_is_initialized_read_written_and_deleted() {
 
 fn kind(value: &Value) -> &'static str {
     match value {
-        Value::Snapshot(_) => "snapshot",
-        Value::Update(_) => "update",
-        Value::Deleted => "gone",
+        ShareStateValue::Snapshot(_) => "snapshot",
+        ShareStateValue::Update(_) => "update",
+        ShareStateValue::Deleted => "gone",
     }
 }
 

@@ -4,14 +4,14 @@
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
+use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use kafka_protocol::messages::share_fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
     AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, ShareGroupDescribeRequest,
     ShareGroupHeartbeatRequest, UpdateFeaturesRequest,
 };
 use klamm_base::error::ErrorCode;
-use klamm_protocol::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
-use klamm_protocol::messages::share_fetch::{ShareFetchPartition, ShareFetchTopic};
 use klamm_protocol::messages::{
     DescribeShareGroupOffsetsRequest, ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareFetchRequest,
     ShareFetchResponse,
@@ -55,29 +55,22 @@ async fn set_share_version(client: &mut Client, level: i16, join: &ShareGroupHea
 }
 
 fn fetch(group_id: &str, member_id: &str, epoch: i32, topic: &Topic) -> ShareFetchRequest {
-    let topic = ShareFetchTopic {
-        topic_id: topic.id,
-        partitions: vec![ShareFetchPartition::default()],
-        ..ShareFetchTopic::default()
-    };
-    ShareFetchRequest {
-        group_id: Some(group_id.to_owned()),
-        member_id: Some(member_id.to_owned()),
-        share_session_epoch: epoch,
-        max_records: 10,
-        batch_size: 10,
-        topics: vec![topic],
-        ..ShareFetchRequest::default()
-    }
+    let topic =
+        FetchTopic::default().with_topic_id(topic.id).with_partitions(vec![FetchPartition::default()]);
+    ShareFetchRequest::default()
+        .with_group_id(Some(group_id.to_owned()))
+        .with_member_id(Some(member_id.to_owned()))
+        .with_share_session_epoch(epoch)
+        .with_max_records(10)
+        .with_batch_size(10)
+        .with_topics(vec![topic])
 }
 
 fn acknowledge(group_id: &str, member_id: &str, epoch: i32) -> ShareAcknowledgeRequest {
-    ShareAcknowledgeRequest {
-        group_id: Some(group_id.to_owned()),
-        member_id: Some(member_id.to_owned()),
-        share_session_epoch: epoch,
-        ..ShareAcknowledgeRequest::default()
-    }
+    ShareAcknowledgeRequest::default()
+        .with_group_id(Some(group_id.to_owned()))
+        .with_member_id(Some(member_id.to_owned()))
+        .with_share_session_epoch(epoch)
 }
 
 #[tokio::test]
@@ -102,14 +95,10 @@ async fn disabling_share_groups_refuses_requests_and_ends_sessions() {
     let answer = client.call(1, &ShareGroupDescribeRequest::default().with_group_ids(ids)).await;
     let codes: Vec<_> = answer.groups.iter().map(|group| (&*group.group_id.0, group.error_code)).collect();
     assert_eq!(codes, [(&*group_id, refused), ("another", refused)]);
-    let named = |group_id: &str| DescribeShareGroupOffsetsRequestGroup {
-        group_id: group_id.to_owned(),
-        ..DescribeShareGroupOffsetsRequestGroup::default()
-    };
-    let request = DescribeShareGroupOffsetsRequest {
-        groups: vec![named(&group_id), named("another")],
-        ..DescribeShareGroupOffsetsRequest::default()
-    };
+    let named =
+        |group_id: &str| DescribeShareGroupOffsetsRequestGroup::default().with_group_id(group_id.to_owned());
+    let request =
+        DescribeShareGroupOffsetsRequest::default().with_groups(vec![named(&group_id), named("another")]);
     let answer = client.call(1, &request).await;
     let codes: Vec<_> = answer.groups.iter().map(|it| (it.error_code, it.error_message.clone())).collect();
     assert_eq!(codes, [(refused, None), (refused, None)]);

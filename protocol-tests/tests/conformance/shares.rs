@@ -10,6 +10,12 @@ use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, D
 use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::share_acknowledge_request::{AcknowledgePartition, AcknowledgeTopic};
+use kafka_protocol::messages::share_fetch_request::{
+    AcknowledgementBatch, FetchPartition as ShareFetchPartition, FetchTopic as ShareFetchTopic,
+    ForgottenTopic,
+};
+use kafka_protocol::messages::share_fetch_response::PartitionData;
 use kafka_protocol::messages::{
     AlterClientQuotasRequest, AlterShareGroupOffsetsRequest, DeleteGroupsRequest, DeleteRecordsRequest,
     DeleteShareGroupOffsetsRequest, FetchRequest, FindCoordinatorRequest, GroupId,
@@ -18,11 +24,6 @@ use kafka_protocol::messages::{
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_protocol::batch::{BatchBuilder, BatchView, RecordView};
-use klamm_protocol::messages::share_acknowledge::{ShareAcknowledgePartition, ShareAcknowledgeTopic};
-use klamm_protocol::messages::share_fetch::{
-    ShareAcknowledgementBatch, ShareFetchPartition, ShareFetchPartitionData, ShareFetchTopic,
-    ShareForgottenTopic,
-};
 use klamm_protocol::messages::{
     ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareFetchRequest, ShareFetchResponse,
 };
@@ -117,39 +118,31 @@ struct Member {
     topic: Topic,
 }
 
-fn acknowledgement(first: i64, last: i64, types: &[i8]) -> ShareAcknowledgementBatch {
-    ShareAcknowledgementBatch {
-        first_offset: first,
-        last_offset: last,
-        acknowledge_types: types.to_vec(),
-        ..ShareAcknowledgementBatch::default()
-    }
+fn acknowledgement(first: i64, last: i64, types: &[i8]) -> AcknowledgementBatch {
+    AcknowledgementBatch::default()
+        .with_first_offset(first)
+        .with_last_offset(last)
+        .with_acknowledge_types(types.to_vec())
 }
 
 impl Member {
     /// ShareFetch request for these partitions.
     fn fetch(&self, partitions: &[i32]) -> ShareFetchRequest {
-        let partitions = partitions.iter().map(|partition_index| ShareFetchPartition {
-            partition_index: *partition_index,
-            ..ShareFetchPartition::default()
-        });
-        let topic = ShareFetchTopic {
-            topic_id: self.topic.id,
-            partitions: partitions.collect(),
-            ..ShareFetchTopic::default()
-        };
-        ShareFetchRequest {
-            group_id: Some(self.group.clone()),
-            member_id: Some(self.id.clone()),
-            share_session_epoch: self.epoch,
-            max_wait_ms: WAIT_MS,
-            min_bytes: 1,
-            max_bytes: 1 << 20,
-            max_records: 500,
-            batch_size: 500,
-            topics: if topic.partitions.is_empty() { Vec::new() } else { vec![topic] },
-            ..ShareFetchRequest::default()
-        }
+        let partitions = partitions
+            .iter()
+            .map(|partition_index| ShareFetchPartition::default().with_partition_index(*partition_index));
+        let topic =
+            ShareFetchTopic::default().with_topic_id(self.topic.id).with_partitions(partitions.collect());
+        ShareFetchRequest::default()
+            .with_group_id(Some(self.group.clone()))
+            .with_member_id(Some(self.id.clone()))
+            .with_share_session_epoch(self.epoch)
+            .with_max_wait_ms(WAIT_MS)
+            .with_min_bytes(1)
+            .with_max_bytes(1 << 20)
+            .with_max_records(500)
+            .with_batch_size(500)
+            .with_topics(if topic.partitions.is_empty() { Vec::new() } else { vec![topic] })
     }
 
     /// Sends a request, and increments the session epoch if the session continues.
@@ -165,7 +158,7 @@ impl Member {
     /// the session accept the epoch after it. A later fetch would fail, as its session has moved on.
     async fn await_fetch(&mut self, client: &mut Client) {
         self.epoch += 1;
-        let request = ShareAcknowledgeRequest { topics: Vec::new(), ..self.acknowledge_request(Vec::new()) };
+        let request = self.acknowledge_request(Vec::new()).with_topics(Vec::new());
         let end = Instant::now() + PATIENCE;
         while client.call(2, &request).await.error_code != 0 {
             assert!(Instant::now() < end, "the fetch did not arrive");
@@ -174,7 +167,7 @@ impl Member {
     }
 
     /// Fetches until records are returned.
-    async fn get(&mut self, client: &mut Client, partitions: &[i32]) -> ShareFetchPartitionData {
+    async fn get(&mut self, client: &mut Client, partitions: &[i32]) -> PartitionData {
         let end = Instant::now() + PATIENCE;
         loop {
             let request = self.fetch(if self.epoch == 0 { partitions } else { &[] });
@@ -192,29 +185,20 @@ impl Member {
 
     /// Fetches without waiting. Returns the acquired ranges with their delivery count.
     async fn poll(&mut self, client: &mut Client) -> Vec<(i64, i64, i16)> {
-        let request = ShareFetchRequest { max_wait_ms: 0, ..self.fetch(&[]) };
+        let request = self.fetch(&[]).with_max_wait_ms(0);
         let answer = self.call(client, &request).await;
         assert_eq!(answer.error_code, 0);
         answer.responses.iter().flat_map(|topic| &topic.partitions).flat_map(ranges).collect()
     }
 
-    fn acknowledge_request(&self, batches: Vec<ShareAcknowledgementBatch>) -> ShareAcknowledgeRequest {
-        let partition = ShareAcknowledgePartition {
-            acknowledgement_batches: batches,
-            ..ShareAcknowledgePartition::default()
-        };
-        let topic = ShareAcknowledgeTopic {
-            topic_id: self.topic.id,
-            partitions: vec![partition],
-            ..ShareAcknowledgeTopic::default()
-        };
-        ShareAcknowledgeRequest {
-            group_id: Some(self.group.clone()),
-            member_id: Some(self.id.clone()),
-            share_session_epoch: self.epoch,
-            topics: vec![topic],
-            ..ShareAcknowledgeRequest::default()
-        }
+    fn acknowledge_request(&self, batches: Vec<AcknowledgementBatch>) -> ShareAcknowledgeRequest {
+        let partition = AcknowledgePartition::default().with_acknowledgement_batches(batches);
+        let topic = AcknowledgeTopic::default().with_topic_id(self.topic.id).with_partitions(vec![partition]);
+        ShareAcknowledgeRequest::default()
+            .with_group_id(Some(self.group.clone()))
+            .with_member_id(Some(self.id.clone()))
+            .with_share_session_epoch(self.epoch)
+            .with_topics(vec![topic])
     }
 
     /// Acknowledges records of partition 0. Returns the partition's error code.
@@ -228,7 +212,7 @@ impl Member {
     }
 }
 
-fn ranges(data: &ShareFetchPartitionData) -> Vec<(i64, i64, i16)> {
+fn ranges(data: &PartitionData) -> Vec<(i64, i64, i16)> {
     let ranges = data.acquired_records.iter();
     ranges.map(|range| (range.first_offset, range.last_offset, range.delivery_count)).collect()
 }
@@ -245,7 +229,7 @@ async fn members_share_the_records_of_a_partition() {
     produce(&mut one, &group.topic, &["a", "b", "c"]).await;
     produce(&mut one, &group.topic, &["d", "e"]).await;
     let (mut a, mut b) = (group.member(), group.member());
-    let first = ShareFetchRequest { max_records: 1, ..a.fetch(&[0]) };
+    let first = a.fetch(&[0]).with_max_records(1);
     let first = a.call(&mut one, &first).await;
     assert_eq!((first.error_code, first.acquisition_lock_timeout_ms), (0, 30_000));
     assert_eq!(ranges(&first.responses[0].partitions[0]), [(0, 2, 1)]);
@@ -353,12 +337,8 @@ async fn a_partition_above_its_share_of_the_response_satisfies_min_bytes() {
     }
     let limit = 3 * i32::try_from(batch(&["a"]).len()).unwrap() - 1;
     let mut member = group.member();
-    let request = ShareFetchRequest {
-        min_bytes: limit,
-        max_bytes: limit,
-        max_wait_ms: 2 * PATIENCE_MS,
-        ..member.fetch(&[0])
-    };
+    let request =
+        member.fetch(&[0]).with_min_bytes(limit).with_max_bytes(limit).with_max_wait_ms(2 * PATIENCE_MS);
     assert_eq!(ranges(&member.call(&mut client, &request).await.responses[0].partitions[0]), [(0, 1, 1)]);
     server.stop().await;
 }
@@ -374,7 +354,7 @@ async fn partitions_take_turns_when_every_other_request_is_an_acknowledgement() 
     }
     let (mut member, mut served) = (group.member(), Vec::new());
     for _ in 0..6 {
-        let request = ShareFetchRequest { max_records: 1, ..member.fetch(&[0, 1]) };
+        let request = member.fetch(&[0, 1]).with_max_records(1);
         let answer = member.call(&mut client, &request).await;
         let partitions = answer.responses.iter().flat_map(|topic| &topic.partitions);
         served.extend(partitions.filter(|data| !ranges(data).is_empty()).map(|data| data.partition_index));
@@ -534,13 +514,13 @@ async fn new_and_released_records_complete_a_waiting_fetch() {
     let (mut a, mut b) = (group.member(), group.member());
     // Apache Kafka checks before the release is persisted, and then only after the timeout.
     let max_wait_ms = if server.is_klamm() { 2 * PATIENCE_MS } else { WAIT_MS };
-    let waiting = ShareFetchRequest { max_wait_ms, ..a.fetch(&[0]) };
+    let waiting = a.fetch(&[0]).with_max_wait_ms(max_wait_ms);
     let (answer, ()) = tokio::join!(one.call(2, &waiting), async {
         a.await_fetch(&mut other).await;
         produce(&mut other, &group.topic, &["a"]).await;
     });
     assert_eq!(ranges(&answer.responses[0].partitions[0]), [(0, 0, 1)]);
-    let waiting = ShareFetchRequest { max_wait_ms, ..b.fetch(&[0]) };
+    let waiting = b.fetch(&[0]).with_max_wait_ms(max_wait_ms);
     let (answer, code) = tokio::join!(other.call(2, &waiting), async {
         b.await_fetch(&mut one).await;
         a.acknowledge(&mut one, 0, 0, &[RELEASE]).await
@@ -586,9 +566,9 @@ async fn session_epochs_are_checked() {
     let mut client = server.connect().await;
     let group = Group::new(&mut client, 2).await;
     let mut a = group.member();
-    let quick = |request: ShareFetchRequest| ShareFetchRequest { max_wait_ms: 0, ..request };
+    let quick = |request: ShareFetchRequest| request.with_max_wait_ms(0);
     for (epoch, code) in [(1, ErrorCode::ShareSessionNotFound), (-1, ErrorCode::ShareSessionNotFound)] {
-        let request = ShareFetchRequest { share_session_epoch: epoch, ..quick(a.fetch(&[0])) };
+        let request = quick(a.fetch(&[0])).with_share_session_epoch(epoch);
         let answer: ShareFetchResponse = client.call(2, &request).await;
         assert_eq!(answer.error_code, code.code(), "epoch {epoch}");
     }
@@ -599,18 +579,14 @@ async fn session_epochs_are_checked() {
     let request = quick(a.fetch(&[0, 1]));
     let answer = a.call(&mut client, &request).await;
     assert_eq!(answer.error_code, 0);
-    let wrong = ShareFetchRequest { share_session_epoch: 7, ..quick(a.fetch(&[])) };
+    let wrong = quick(a.fetch(&[])).with_share_session_epoch(7);
     let answer: ShareFetchResponse = client.call(2, &wrong).await;
     assert_eq!(answer.error_code, ErrorCode::InvalidShareSessionEpoch.code());
-    let acknowledge = ShareAcknowledgeRequest { share_session_epoch: 0, ..a.acknowledge_request(Vec::new()) };
+    let acknowledge = a.acknowledge_request(Vec::new()).with_share_session_epoch(0);
     assert_eq!(client.call(2, &acknowledge).await.error_code, ErrorCode::InvalidShareSessionEpoch.code());
     // Only partitions of the session are fetched.
-    let forgotten = ShareForgottenTopic {
-        topic_id: group.topic.id,
-        partitions: vec![0],
-        ..ShareForgottenTopic::default()
-    };
-    let request = ShareFetchRequest { forgotten_topics_data: vec![forgotten], ..quick(a.fetch(&[])) };
+    let forgotten = ForgottenTopic::default().with_topic_id(group.topic.id).with_partitions(vec![0]);
+    let request = quick(a.fetch(&[])).with_forgotten_topics_data(vec![forgotten]);
     assert_eq!(a.call(&mut client, &request).await.error_code, 0);
     produce(&mut client, &group.topic, &["a"]).await;
     assert_eq!(a.poll(&mut client).await, []);
@@ -639,7 +615,7 @@ async fn invalid_requests_are_refused() {
         (Some("g".to_owned()), Some(String::new())),
         (Some("g".to_owned()), Some("x".repeat(37))),
     ] {
-        let request = ShareFetchRequest { group_id, member_id, ..a.fetch(&[0]) };
+        let request = a.fetch(&[0]).with_group_id(group_id).with_member_id(member_id);
         let answer: ShareFetchResponse = client.call(2, &request).await;
         assert_eq!(answer.error_code, invalid);
     }
@@ -682,7 +658,7 @@ async fn partitions_without_acknowledgements_are_answered_only_beside_valid_ones
     for (kind, expected) in
         [(9, vec![(0, invalid), (7, unknown)]), (ACCEPT, vec![(0, 0), (1, 0), (7, unknown)])]
     {
-        let mut request = ShareFetchRequest { max_wait_ms: 0, ..member.fetch(&[0, 1, 7]) };
+        let mut request = member.fetch(&[0, 1, 7]).with_max_wait_ms(0);
         request.topics[0].partitions[0].acknowledgement_batches = vec![acknowledgement(0, 0, &[kind])];
 
         let answer = member.call(&mut client, &request).await;
@@ -704,7 +680,7 @@ async fn record_locks_are_renewed_and_limited() {
     let group = Group::new(&mut client, 1).await;
     produce(&mut client, &group.topic, &["a", "b", "c", "d"]).await;
     let mut a = group.member();
-    let request = ShareFetchRequest { max_records: 3, share_acquire_mode: 1, ..a.fetch(&[0]) };
+    let request = a.fetch(&[0]).with_max_records(3).with_share_acquire_mode(1);
     let answer = a.call(&mut client, &request).await;
     assert_eq!(ranges(&answer.responses[0].partitions[0]), [(0, 2, 1)]);
     // Renewal needs version 2, and cannot be combined with a fetch of records.
@@ -713,7 +689,7 @@ async fn record_locks_are_renewed_and_limited() {
     let answer = client.call(2, &renew).await;
     a.epoch += 1;
     assert_eq!((answer.error_code, answer.responses[0].partitions[0].error_code), (0, 0));
-    let mut fetch = ShareFetchRequest { is_renew_ack: true, ..a.fetch(&[0]) };
+    let mut fetch = a.fetch(&[0]).with_is_renew_ack(true);
     fetch.topics[0].partitions[0].acknowledgement_batches = vec![acknowledgement(0, 2, &[RENEW])];
     let answer: ShareFetchResponse = client.call(2, &fetch).await;
     assert_eq!(answer.error_code, ErrorCode::InvalidRequest.code());
@@ -772,7 +748,7 @@ async fn expired_record_locks_release_the_records() {
     produce(&mut one, &group.topic, &["a", "b"]).await;
     let (mut a, mut b) = (group.member(), group.member());
     assert_eq!(ranges(&a.get(&mut one, &[0]).await), [(0, 1, 1)]);
-    let waiting = ShareFetchRequest { max_wait_ms: 60_000, ..b.fetch(&[0]) };
+    let waiting = b.fetch(&[0]).with_max_wait_ms(60_000);
     let (answer, ()) = tokio::join!(other.call(2, &waiting), async {
         b.await_fetch(&mut one).await;
         clock.advance(29_999);

@@ -6,18 +6,20 @@ use std::time::{Duration, Instant};
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use kafka_protocol::messages::streams_group_describe_response::DescribedGroup;
+use kafka_protocol::messages::streams_group_heartbeat_request::{
+    CopartitionGroup, Endpoint, KeyValue, Subtopology, TaskIds, TaskOffset, TopicInfo, Topology,
+};
+use kafka_protocol::messages::streams_group_topology_description_update_request::{
+    TopologyDescription, TopologyDescriptionNode, TopologyDescriptionSubtopology,
+};
 use kafka_protocol::messages::{
     ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, DescribeGroupsRequest,
     IncrementalAlterConfigsRequest, JoinGroupRequest, ListGroupsRequest, MetadataRequest, TopicName,
-};
-use klamm_protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use klamm_protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
-use klamm_protocol::messages::streams_group_describe::DescribedGroup;
-use klamm_protocol::messages::streams_group_heartbeat::{
-    CopartitionGroup, Endpoint, KeyValue, Subtopology, TaskIds, TaskOffset, TopicInfo, Topology,
-};
-use klamm_protocol::messages::streams_group_topology_description_update::{
-    TopologyDescription, TopologyDescriptionNode, TopologyDescriptionSubtopology,
 };
 use klamm_protocol::messages::{
     OffsetCommitRequest, OffsetFetchRequest, StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest,
@@ -63,19 +65,17 @@ async fn quick_group(client: &mut Client) -> String {
 }
 
 fn reads(id: &str, topics: &[&str]) -> Subtopology {
-    Subtopology {
-        subtopology_id: id.to_owned(),
-        source_topics: topics.iter().map(ToString::to_string).collect(),
-        ..Subtopology::default()
-    }
+    Subtopology::default()
+        .with_subtopology_id(id.to_owned())
+        .with_source_topics(topics.iter().map(ToString::to_string).collect())
 }
 
 fn internal(name: &str) -> TopicInfo {
-    TopicInfo { name: name.to_owned(), ..TopicInfo::default() }
+    TopicInfo::default().with_name(name.to_owned())
 }
 
 fn topology(subtopologies: Vec<Subtopology>) -> Topology {
-    Topology { epoch: 0, subtopologies, ..Topology::default() }
+    Topology::default().with_epoch(0).with_subtopologies(subtopologies)
 }
 
 type Tasks = BTreeSet<(String, i32)>;
@@ -90,10 +90,10 @@ fn tasks(all: &[TaskIds]) -> Tasks {
 
 fn task_ids(all: &Tasks) -> Vec<TaskIds> {
     let ids: BTreeSet<&String> = all.iter().map(|(id, _)| id).collect();
-    let of = |id: &String| TaskIds {
-        subtopology_id: id.clone(),
-        partitions: all.iter().filter(|(other, _)| other == id).map(|(_, task)| *task).collect(),
-        ..TaskIds::default()
+    let of = |id: &String| {
+        TaskIds::default()
+            .with_subtopology_id(id.clone())
+            .with_partitions(all.iter().filter(|(other, _)| other == id).map(|(_, task)| *task).collect())
     };
     ids.into_iter().map(of).collect()
 }
@@ -131,36 +131,30 @@ impl Member {
     }
 
     fn request(&self) -> StreamsGroupHeartbeatRequest {
-        let request = StreamsGroupHeartbeatRequest {
-            group_id: self.group_id.clone(),
-            member_id: self.member_id.clone(),
-            member_epoch: self.epoch,
-            instance_id: self.instance_id.clone(),
-            endpoint_information_epoch: self.endpoint_epoch,
-            ..StreamsGroupHeartbeatRequest::default()
-        };
+        let request = StreamsGroupHeartbeatRequest::default()
+            .with_group_id(self.group_id.clone())
+            .with_member_id(self.member_id.clone())
+            .with_member_epoch(self.epoch)
+            .with_instance_id(self.instance_id.clone())
+            .with_endpoint_information_epoch(self.endpoint_epoch);
         if self.epoch < 0 {
             return request;
         }
-        let owned = StreamsGroupHeartbeatRequest {
-            active_tasks: Some(task_ids(&self.active)),
-            standby_tasks: Some(task_ids(&self.standby)),
-            warmup_tasks: Some(Vec::new()),
-            ..request
-        };
+        let owned = request
+            .with_active_tasks(Some(task_ids(&self.active)))
+            .with_standby_tasks(Some(task_ids(&self.standby)))
+            .with_warmup_tasks(Some(Vec::new()));
         if self.epoch > 0 {
             return owned;
         }
-        StreamsGroupHeartbeatRequest {
-            rebalance_timeout_ms: 60_000,
-            topology: Some(self.topology.clone()),
-            active_tasks: Some(Vec::new()),
-            standby_tasks: Some(Vec::new()),
-            process_id: Some(self.process_id.clone()),
-            user_endpoint: self.endpoint.clone(),
-            client_tags: Some(Vec::new()),
-            ..owned
-        }
+        owned
+            .with_rebalance_timeout_ms(60_000)
+            .with_topology(Some(self.topology.clone()))
+            .with_active_tasks(Some(Vec::new()))
+            .with_standby_tasks(Some(Vec::new()))
+            .with_process_id(Some(self.process_id.clone()))
+            .with_user_endpoint(self.endpoint.clone())
+            .with_client_tags(Some(Vec::new()))
     }
 
     /// Sends a heartbeat and applies the response unless it is an error.
@@ -231,11 +225,9 @@ async fn settle(client: &mut Client, members: &mut [&mut Member], each: &[(usize
 }
 
 async fn describe(client: &mut Client, group_id: &str) -> DescribedGroup {
-    let request = StreamsGroupDescribeRequest {
-        group_ids: vec![group_id.to_owned()],
-        include_authorized_operations: true,
-        ..StreamsGroupDescribeRequest::default()
-    };
+    let request = StreamsGroupDescribeRequest::default()
+        .with_group_ids(vec![group_id.to_owned()])
+        .with_include_authorized_operations(true);
     client.call(0, &request).await.groups.into_iter().next().unwrap()
 }
 
@@ -333,26 +325,26 @@ async fn offsets_of_tasks_are_described() {
     let source = client.create_topic(2, &[]).await;
     let group_id = quick_group(&mut client).await;
     let mut member = Member::new(&group_id, topology(vec![reads("0", &[&source.name])]));
-    let at = |partition, offset| TaskOffset {
-        subtopology_id: "0".to_owned(),
-        partition,
-        offset,
-        ..TaskOffset::default()
+    let at = |partition, offset| {
+        TaskOffset::default()
+            .with_subtopology_id("0".to_owned())
+            .with_partition(partition)
+            .with_offset(offset)
     };
-    let join = StreamsGroupHeartbeatRequest { task_offsets: Some(vec![at(1, 7)]), ..member.request() };
+    let join = member.request().with_task_offsets(Some(vec![at(1, 7)]));
     let joined = client.call(1, &join).await;
     assert_eq!((joined.error_code, joined.task_offset_interval_ms), (0, 60_000));
     member.epoch = joined.member_epoch;
     member.active = tasks(joined.active_tasks.as_deref().unwrap());
     for (task_offsets, task_end_offsets) in [(Some(vec![at(1, 7)]), None), (None, Some(vec![at(1, 9)]))] {
-        let beat = StreamsGroupHeartbeatRequest { task_offsets, task_end_offsets, ..member.request() };
+        let beat = member.request().with_task_offsets(task_offsets).with_task_end_offsets(task_end_offsets);
         assert_eq!(client.call(1, &beat).await.error_code, 0);
     }
     let twice = Some(vec![at(1, 9), at(1, 8)]);
-    let twice = StreamsGroupHeartbeatRequest { task_offsets: twice, ..member.request() };
+    let twice = member.request().with_task_offsets(twice);
     assert_eq!(client.call(1, &twice).await.error_code, INVALID_REQUEST);
 
-    let request = StreamsGroupDescribeRequest { group_ids: vec![group_id], ..Default::default() };
+    let request = StreamsGroupDescribeRequest::default().with_group_ids(vec![group_id]);
     let described = client.call(1, &request).await.groups.remove(0);
     let shown = &described.members[0];
     assert_eq!((&shown.task_offsets, &shown.task_end_offsets), (&vec![at(1, 7)], &vec![at(1, 9)]));
@@ -380,35 +372,28 @@ async fn a_member_describes_the_topology_once() {
         is_asked = client.call(1, &member.request()).await.topology_description_required;
         tokio::time::sleep(STEP).await;
     }
-    let describe = StreamsGroupDescribeRequest {
-        group_ids: vec![group_id.clone()],
-        include_topology_description: true,
-        ..Default::default()
-    };
+    let describe = StreamsGroupDescribeRequest::default()
+        .with_group_ids(vec![group_id.clone()])
+        .with_include_topology_description(true);
     let described = client.call(1, &describe).await.groups.remove(0);
     assert_eq!((described.topology_description_status, described.topology_description), (1, None));
-    let node = |name: &str, node_type, successors: &[&str]| TopologyDescriptionNode {
-        name: name.to_owned(),
-        node_type,
-        successors: successors.iter().map(ToString::to_string).collect(),
-        ..Default::default()
+    let node = |name: &str, node_type, successors: &[&str]| {
+        TopologyDescriptionNode::default()
+            .with_name(name.to_owned())
+            .with_node_type(node_type)
+            .with_successors(successors.iter().map(ToString::to_string).collect())
     };
-    let from =
-        TopologyDescriptionNode { source_topics: vec![source.name.clone()], ..node("in", 1, &["out"]) };
-    let to = TopologyDescriptionNode { sink_topic: Some("counts".to_owned()), ..node("out", 3, &[]) };
-    let part = TopologyDescriptionSubtopology {
-        subtopology_id: "0".to_owned(),
-        nodes: vec![from, to],
-        ..Default::default()
-    };
-    let description = TopologyDescription { subtopologies: vec![part], ..Default::default() };
-    let mut update = StreamsGroupTopologyDescriptionUpdateRequest {
-        group_id,
-        member_id: member.member_id.clone(),
-        topology_epoch: 1,
-        topology_description: description.clone(),
-        ..Default::default()
-    };
+    let from = node("in", 1, &["out"]).with_source_topics(vec![source.name.clone()]);
+    let to = node("out", 3, &[]).with_sink_topic(Some("counts".to_owned()));
+    let part = TopologyDescriptionSubtopology::default()
+        .with_subtopology_id("0".to_owned())
+        .with_nodes(vec![from, to]);
+    let description = TopologyDescription::default().with_subtopologies(vec![part]);
+    let mut update = StreamsGroupTopologyDescriptionUpdateRequest::default()
+        .with_group_id(group_id)
+        .with_member_id(member.member_id.clone())
+        .with_topology_epoch(1)
+        .with_topology_description(description.clone());
     assert_eq!(client.call(0, &update).await.error_code, INVALID_REQUEST, "another topology epoch");
     update.topology_epoch = 0;
     let updated = client.call(0, &update).await;
@@ -430,7 +415,7 @@ async fn requests_are_checked() {
     let group_id = quick_group(&mut client).await;
     let mut member = Member::new(&group_id, topology(vec![reads("0", &[&source.name])]));
     let join = || member.request();
-    let some = |id: &str| Some(vec![TaskIds { subtopology_id: id.to_owned(), ..TaskIds::default() }]);
+    let some = |id: &str| Some(vec![TaskIds::default().with_subtopology_id(id.to_owned())]);
     let regex = |mut request: StreamsGroupHeartbeatRequest| {
         let topology = request.topology.as_mut().unwrap();
         topology.subtopologies[0].source_topic_regex = vec!["x.*".to_owned()];
@@ -470,7 +455,7 @@ async fn requests_are_checked() {
         assert_eq!(client.call(0, &request).await.error_code, 130, "{name}");
     }
     let mut fixed = reads("0", &[&source.name]);
-    fixed.state_changelog_topics = vec![TopicInfo { partitions: 3, ..internal("log") }];
+    fixed.state_changelog_topics = vec![internal("log").with_partitions(3)];
     let request = Request { topology: Some(topology(vec![fixed])), ..join() };
     assert_eq!(client.call(0, &request).await.error_code, 130);
     let mut unwritten = reads("0", &[&source.name]);
@@ -511,7 +496,7 @@ async fn requests_are_checked() {
     let found = (answer.error_code, answer.error_message.as_deref());
     assert_eq!(found, (42, Some("Topology updates are not supported yet.")));
     let group_id = quick_group(&mut client).await;
-    let mut newer = Member::new(&group_id, Topology { epoch: 3, ..member.topology.clone() });
+    let mut newer = Member::new(&group_id, member.topology.clone().with_epoch(3));
     assert_eq!(newer.beat(&mut client).await.error_code, 0);
     let mut older = Member::new(&group_id, member.topology.clone());
     assert_eq!(codes(&older.beat(&mut client).await), [STALE_TOPOLOGY]);
@@ -533,15 +518,11 @@ async fn internal_topics_are_created() {
     let source = client.create_topic(3, &[]).await;
     let group_id = quick_group(&mut client).await;
     let (repartition, changelog) = (format!("{group_id}-repartition"), format!("{group_id}-changelog"));
-    let writer =
-        Subtopology { repartition_sink_topics: vec![repartition.clone()], ..reads("0", &[&source.name]) };
-    let compact =
-        KeyValue { key: "cleanup.policy".to_owned(), value: "compact".to_owned(), ..KeyValue::default() };
-    let reader = Subtopology {
-        repartition_source_topics: vec![internal(&repartition)],
-        state_changelog_topics: vec![TopicInfo { topic_configs: vec![compact], ..internal(&changelog) }],
-        ..reads("1", &[])
-    };
+    let writer = reads("0", &[&source.name]).with_repartition_sink_topics(vec![repartition.clone()]);
+    let compact = KeyValue::default().with_key("cleanup.policy".to_owned()).with_value("compact".to_owned());
+    let reader = reads("1", &[])
+        .with_repartition_source_topics(vec![internal(&repartition)])
+        .with_state_changelog_topics(vec![internal(&changelog).with_topic_configs(vec![compact])]);
     let mut member = Member::new(&group_id, topology(vec![writer, reader]));
     let answer = member.beat(&mut client).await;
     assert_eq!((codes(&answer), member.active.len()), (vec![MISSING_INTERNAL_TOPICS], 0), "{answer:?}");
@@ -594,7 +575,7 @@ async fn topics_must_match_the_topology() {
     assert_eq!((answer.error_code, member.active.len()), (0, 0));
 
     let group_id = quick_group(&mut client).await;
-    let together = CopartitionGroup { source_topics: vec![0, 1], ..CopartitionGroup::default() };
+    let together = CopartitionGroup::default().with_source_topics(vec![0, 1]);
     let mut both = reads("0", &[&three.name, &four.name]);
     let mut apart = Member::new(&quick_group(&mut client).await, topology(vec![both.clone()]));
     apart.beat(&mut client).await;
@@ -622,7 +603,7 @@ async fn endpoints_and_shutdowns_are_sent_to_all_members() {
     let group_id = quick_group(&mut client).await;
     let topology = topology(vec![reads("0", &[&source.name])]);
     let mut first = Member::new(&group_id, topology.clone());
-    first.endpoint = Some(Endpoint { host: "here".to_owned(), port: 50_000, ..Endpoint::default() });
+    first.endpoint = Some(Endpoint::default().with_host("here".to_owned()).with_port(50_000));
     let answer = first.beat(&mut client).await;
     assert_eq!((answer.error_code, answer.endpoint_information_epoch), (0, 0));
     let shown = answer.partitions_by_user_endpoint.unwrap();
@@ -631,7 +612,7 @@ async fn endpoints_and_shutdowns_are_sent_to_all_members() {
     assert_eq!(shown[0].active_partitions[0].partitions, [0, 1]);
     assert_eq!(first.beat(&mut client).await.partitions_by_user_endpoint, None);
     let mut second = Member::new(&group_id, topology);
-    second.endpoint = Some(Endpoint { host: "there".to_owned(), port: 1, ..Endpoint::default() });
+    second.endpoint = Some(Endpoint::default().with_host("there".to_owned()).with_port(1));
     settle(&mut client, &mut [&mut first, &mut second], &[(1, 0), (1, 0)]).await;
     second.endpoint_epoch = -1;
     let answer = second.beat(&mut client).await;
@@ -644,7 +625,7 @@ async fn endpoints_and_shutdowns_are_sent_to_all_members() {
     second.epoch = 0;
     assert_eq!(second.beat(&mut client).await.partitions_by_user_endpoint, None);
 
-    let request = StreamsGroupHeartbeatRequest { shutdown_application: true, ..second.request() };
+    let request = second.request().with_shutdown_application(true);
     assert_eq!(codes(&client.call(0, &request).await), [SHUTDOWN_APPLICATION]);
     assert_eq!(codes(&first.beat(&mut client).await), [SHUTDOWN_APPLICATION]);
     first.epoch = -1;
@@ -655,22 +636,20 @@ async fn endpoints_and_shutdowns_are_sent_to_all_members() {
 }
 
 fn commit(member: &Member, topic: &Topic, partition: i32, offset: i64) -> OffsetCommitRequest {
-    OffsetCommitRequest {
-        group_id: member.group_id.clone(),
-        member_id: member.member_id.clone(),
-        generation_id_or_member_epoch: member.epoch,
-        topics: vec![OffsetCommitRequestTopic {
-            name: topic.name.clone(),
-            topic_id: topic.id,
-            partitions: vec![OffsetCommitRequestPartition {
-                partition_index: partition,
-                committed_offset: offset,
-                ..OffsetCommitRequestPartition::default()
-            }],
-            ..OffsetCommitRequestTopic::default()
-        }],
-        ..OffsetCommitRequest::default()
-    }
+    OffsetCommitRequest::default()
+        .with_group_id(member.group_id.clone())
+        .with_member_id(member.member_id.clone())
+        .with_generation_id_or_member_epoch(member.epoch)
+        .with_topics(vec![
+            OffsetCommitRequestTopic::default()
+                .with_name(topic.name.clone())
+                .with_topic_id(topic.id)
+                .with_partitions(vec![
+                    OffsetCommitRequestPartition::default()
+                        .with_partition_index(partition)
+                        .with_committed_offset(offset),
+                ]),
+        ])
 }
 
 async fn committed(client: &mut Client, version: i16, request: &OffsetCommitRequest) -> i16 {
@@ -678,19 +657,17 @@ async fn committed(client: &mut Client, version: i16, request: &OffsetCommitRequ
 }
 
 async fn fetched(client: &mut Client, member: &Member, topic: &Topic) -> (i16, i64) {
-    let asked = OffsetFetchRequestGroup {
-        group_id: member.group_id.clone(),
-        member_id: Some(member.member_id.clone()),
-        member_epoch: member.epoch,
-        topics: Some(vec![OffsetFetchRequestTopics {
-            name: topic.name.clone(),
-            topic_id: topic.id,
-            partition_indexes: vec![0],
-            ..OffsetFetchRequestTopics::default()
-        }]),
-        ..OffsetFetchRequestGroup::default()
-    };
-    let request = OffsetFetchRequest { groups: vec![asked], ..OffsetFetchRequest::default() };
+    let asked = OffsetFetchRequestGroup::default()
+        .with_group_id(member.group_id.clone())
+        .with_member_id(Some(member.member_id.clone()))
+        .with_member_epoch(member.epoch)
+        .with_topics(Some(vec![
+            OffsetFetchRequestTopics::default()
+                .with_name(topic.name.clone())
+                .with_topic_id(topic.id)
+                .with_partition_indexes(vec![0]),
+        ]));
+    let request = OffsetFetchRequest::default().with_groups(vec![asked]);
     let answer = client.call(9, &request).await;
     let group = &answer.groups[0];
     let offset = group.topics.first().map_or(-2, |topic| topic.partitions[0].committed_offset);

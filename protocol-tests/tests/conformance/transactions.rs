@@ -7,6 +7,11 @@ use kafka_protocol::messages::add_partitions_to_txn_request::{
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use kafka_protocol::messages::txn_offset_commit_request::{
+    TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DescribeProducersRequest, DescribeTransactionsRequest,
     EndTxnRequest, EndTxnResponse, FetchRequest, FindCoordinatorRequest, GroupId, InitProducerIdRequest,
@@ -14,11 +19,6 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use klamm_protocol::batch::{BatchBuilder, BatchView, TRANSACTIONAL};
-use klamm_protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
-use klamm_protocol::messages::txn_offset_commit::{
-    TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
-};
-use klamm_protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
 use klamm_protocol::messages::{OffsetFetchRequest, TxnOffsetCommitRequest, WriteTxnMarkersRequest};
 use protocol_tests::server::{Client, PATIENCE_MS, Server, Topic, produce_request, unique};
 
@@ -376,24 +376,17 @@ async fn commit_offset(
     topic: &Topic,
     offset: i64,
 ) -> i16 {
-    let partition = TxnOffsetCommitRequestPartition {
-        committed_offset: offset,
-        ..TxnOffsetCommitRequestPartition::default()
-    };
-    let committed = TxnOffsetCommitRequestTopic {
-        name: topic.name.clone(),
-        topic_id: topic.id,
-        partitions: vec![partition],
-        ..TxnOffsetCommitRequestTopic::default()
-    };
-    let request = TxnOffsetCommitRequest {
-        transactional_id: producer.transactional_id.to_string(),
-        group_id: group.to_owned(),
-        producer_id: producer.id,
-        producer_epoch: producer.epoch,
-        topics: vec![committed],
-        ..TxnOffsetCommitRequest::default()
-    };
+    let partition = TxnOffsetCommitRequestPartition::default().with_committed_offset(offset);
+    let committed = TxnOffsetCommitRequestTopic::default()
+        .with_name(topic.name.clone())
+        .with_topic_id(topic.id)
+        .with_partitions(vec![partition]);
+    let request = TxnOffsetCommitRequest::default()
+        .with_transactional_id(producer.transactional_id.to_string())
+        .with_group_id(group.to_owned())
+        .with_producer_id(producer.id)
+        .with_producer_epoch(producer.epoch)
+        .with_topics(vec![committed]);
     loop {
         let answer = producer.client.call(version, &request).await;
         let code = answer.topics[0].partitions[0].error_code;
@@ -409,17 +402,11 @@ async fn committed_offset(
     topic: &Topic,
     require_stable: bool,
 ) -> (i64, i16) {
-    let asked = OffsetFetchRequestTopics {
-        name: topic.name.clone(),
-        partition_indexes: vec![0],
-        ..OffsetFetchRequestTopics::default()
-    };
-    let asked = OffsetFetchRequestGroup {
-        group_id: group.to_owned(),
-        topics: Some(vec![asked]),
-        ..OffsetFetchRequestGroup::default()
-    };
-    let request = OffsetFetchRequest { groups: vec![asked], require_stable, ..OffsetFetchRequest::default() };
+    let asked =
+        OffsetFetchRequestTopics::default().with_name(topic.name.clone()).with_partition_indexes(vec![0]);
+    let asked =
+        OffsetFetchRequestGroup::default().with_group_id(group.to_owned()).with_topics(Some(vec![asked]));
+    let request = OffsetFetchRequest::default().with_groups(vec![asked]).with_require_stable(require_stable);
     let mut answer = client.call(8, &request).await;
     let mut group = answer.groups.remove(0);
     assert_eq!(group.error_code, NONE);
@@ -475,18 +462,13 @@ async fn transactional_offsets_apply_after_the_commit() {
 }
 
 fn marker(producer: &Producer, epoch: i16, coordinator_epoch: i32, topic: &Topic) -> WritableTxnMarker {
-    let topic = WritableTxnMarkerTopic {
-        name: topic.name.clone(),
-        partition_indexes: vec![0],
-        ..WritableTxnMarkerTopic::default()
-    };
-    WritableTxnMarker {
-        producer_id: producer.id,
-        producer_epoch: epoch,
-        coordinator_epoch,
-        topics: vec![topic],
-        ..WritableTxnMarker::default()
-    }
+    let topic =
+        WritableTxnMarkerTopic::default().with_name(topic.name.clone()).with_partition_indexes(vec![0]);
+    WritableTxnMarker::default()
+        .with_producer_id(producer.id)
+        .with_producer_epoch(epoch)
+        .with_coordinator_epoch(coordinator_epoch)
+        .with_topics(vec![topic])
 }
 
 #[tokio::test]
@@ -508,7 +490,7 @@ async fn an_open_transaction_is_aborted_after_its_timeout() {
         (producer.id, 0, -1)
     );
     let write = async |producer: &mut Producer, version: i16, marker| {
-        let request = WriteTxnMarkersRequest { markers: vec![marker], ..WriteTxnMarkersRequest::default() };
+        let request = WriteTxnMarkersRequest::default().with_markers(vec![marker]);
         let mut answer = producer.client.call(version, &request).await;
         answer.markers.remove(0).topics.remove(0).partitions.remove(0).error_code
     };
@@ -517,7 +499,7 @@ async fn an_open_transaction_is_aborted_after_its_timeout() {
     assert_eq!(write(&mut producer, 1, unknown).await, UNKNOWN_TOPIC_OR_PARTITION);
     let late = marker(&producer, producer.epoch - 1, 0, &topic);
     assert_eq!(write(&mut producer, 1, late).await, INVALID_PRODUCER_EPOCH);
-    let same = WritableTxnMarker { transaction_version: 2, ..marker(&producer, producer.epoch, 0, &topic) };
+    let same = marker(&producer, producer.epoch, 0, &topic).with_transaction_version(2);
     assert_eq!(
         write(&mut producer, 2, same).await,
         INVALID_PRODUCER_EPOCH,

@@ -12,6 +12,7 @@ use super::{Running, TOPIC};
 use crate::capture::{BackupScope, NodePreference, capture};
 use crate::coverage::Census;
 use crate::error::failed;
+use crate::lineage::Lineage;
 use crate::pauses::{PAUSE_MS_MAX, Pauses};
 use crate::wire::{BackupRequest, Listing};
 use klamm_base::clock::Clock;
@@ -68,8 +69,14 @@ fn run(
             checkpoint: 1,
             cluster_id: "c".to_owned(),
             metadata_offset: 10 * i64::from(node_id),
-            census: Some(Census::of(&image(isr, 1), &logs, &BTreeSet::new())),
-            ..Listing::default()
+            census: Census::of(&image(isr, 1), &logs, &BTreeSet::new()),
+            topic_defaults: BTreeMap::new(),
+            has_registry: false,
+            files: Vec::new(),
+            origins: BTreeMap::new(),
+            lineage: Lineage::default(),
+            remote: None,
+            is_copied: false,
         };
         (node_id, serde_json::to_vec(&listing).unwrap())
     });

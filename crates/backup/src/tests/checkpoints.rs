@@ -17,25 +17,6 @@ fn begin(running: &Running) -> Listing {
     serde_json::from_slice(&running.ask(BackupRequest::Begin).unwrap()).unwrap()
 }
 
-/// Answers like f31961a7.
-fn as_released(running: &Running, request: BackupRequest) -> Result<Bytes> {
-    if request == BackupRequest::Begin {
-        let listing = Listing { origins: BTreeMap::new(), census: None, ..begin(running) };
-        return Ok(serde_json::to_vec(&listing).unwrap().into());
-    }
-    let is_known = matches!(request, BackupRequest::Read { .. } | BackupRequest::End { .. });
-    if is_known { running.ask(request) } else { failed("invalid backup request".to_owned()) }
-}
-
-#[test]
-fn a_node_of_an_earlier_release_is_copied_and_verified() {
-    let running = Running::new();
-    let text = running.backup_through(&|_, request| as_released(&running, request)).unwrap();
-    assert!(text.contains("do not show this backup") && text.ends_with("complete and verified."), "{text}");
-    running.restore(FREELY).unwrap();
-    assert_eq!(running.restored_values().len(), 2);
-}
-
 #[test]
 fn requests_reach_only_the_listed_files() {
     let running = Running::new();
@@ -125,7 +106,6 @@ fn corruption_on_the_node_fails_the_backup() {
     fs::write(blob, bytes).unwrap();
     // The second run resumes, and must not trust what the first has copied.
     (0..2).for_each(|_| assert_fails(running.backup(FREELY), "the copy of node 1 fails verification"));
-    assert_fails(running.backup_through(&|_, request| as_released(&running, request)), "fails verification");
     assert_fails(running.restore(FREELY), "is unfinished");
 }
 

@@ -164,7 +164,7 @@ fn a_new_cluster_with_the_same_id_cannot_add_to_the_backups_of_the_lost_one() {
         let answer = new.ask(request)?;
         let Ok(listing) = serde_json::from_slice::<Listing>(&answer) else { return Ok(answer) };
         let mut listing = Listing { cluster_id: lost.store().properties().cluster_id.clone(), ..listing };
-        listing.census.iter_mut().for_each(|census| census.topics.clear());
+        listing.census.topics.clear();
         Ok(serde_json::to_vec(&listing).unwrap().into())
     };
     assert_fails(

@@ -2,8 +2,6 @@
 
 use std::ops::{Add, Sub};
 
-use super::{Clock, VirtualClock};
-
 /// Instant of a monotonic clock, in milliseconds since that clock's origin. All arithmetic saturates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MonotonicMs(i64);
@@ -14,12 +12,12 @@ impl MonotonicMs {
     /// Deadline that is never reached.
     pub const MAX: Self = Self(i64::MAX);
 
-    /// Wraps a value from an atomic, or from a released interface such as [`Clock::raw_monotonic_ms`].
+    /// Wraps a value from an atomic, or from a core that computes with plain milliseconds.
     pub const fn new(since_origin_ms: i64) -> Self {
         Self(since_origin_ms)
     }
 
-    /// Returns the value for an atomic or a released interface.
+    /// Returns the value for an atomic, or for a core that computes with plain milliseconds.
     pub const fn get(self) -> i64 {
         self.0
     }
@@ -44,42 +42,10 @@ impl Sub for MonotonicMs {
     }
 }
 
-/// Typed access to the monotonic time of either clock.
-pub trait MonotonicClock {
-    fn monotonic_ms(&self) -> MonotonicMs;
-
-    /// Waits until the clock reaches the deadline. Cancel safe.
-    fn sleep_to(&self, deadline_ms: MonotonicMs) -> impl Future<Output = ()> + Send;
-
-    /// Waits for a duration that begins with the call, not with the first poll. Cancel safe.
-    fn sleep_for(&self, duration_ms: i64) -> impl Future<Output = ()> + Send {
-        self.sleep_to(self.monotonic_ms() + duration_ms)
-    }
-}
-
-impl MonotonicClock for Clock {
-    fn monotonic_ms(&self) -> MonotonicMs {
-        MonotonicMs(self.raw_monotonic_ms())
-    }
-
-    fn sleep_to(&self, deadline_ms: MonotonicMs) -> impl Future<Output = ()> + Send {
-        self.sleep_until(deadline_ms.0)
-    }
-}
-
-impl MonotonicClock for VirtualClock {
-    fn monotonic_ms(&self) -> MonotonicMs {
-        MonotonicMs(self.raw_monotonic_ms())
-    }
-
-    fn sleep_to(&self, deadline_ms: MonotonicMs) -> impl Future<Output = ()> + Send {
-        self.sleep_until(deadline_ms.0)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::clock::Clock;
 
     #[test]
     fn arithmetic_saturates() {

@@ -20,7 +20,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::Clock;
+use super::{Clock, MonotonicMs};
 use crate::types::TimestampMs;
 
 /// Maximum number of runs of a periodic task during a jump. Each run catches up on the ones that were skipped.
@@ -92,11 +92,11 @@ struct VirtualClockState {
 #[derive(Clone, Copy, Debug)]
 pub struct VirtualClockReading {
     pub wall_ms: TimestampMs,
-    pub steady_ms: i64,
+    pub monotonic_ms: MonotonicMs,
     /// Total length of the jumps that do not count toward session timeouts, including the whole of one in progress.
     pub skipped_ms: i64,
     /// Monotonic time at which such a jump ends, while it is in progress.
-    pub skips_until_ms: Option<i64>,
+    pub skips_until_ms: Option<MonotonicMs>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -132,8 +132,8 @@ impl Jump {
 }
 
 impl VirtualClockState {
-    fn raw_monotonic_ms(&self, real_clock: &Clock) -> i64 {
-        self.paused_at.unwrap_or_else(|| real_clock.raw_monotonic_ms() + self.ahead_ms)
+    fn elapsed_ms(&self, real_clock: &Clock) -> i64 {
+        self.paused_at.unwrap_or_else(|| real_clock.monotonic_ms().get() + self.ahead_ms)
     }
 
     fn wake_all(&self) {
@@ -159,7 +159,7 @@ impl VirtualClock {
     /// Returns a clock that can be paused and advanced.
     pub fn movable(real_clock: Clock) -> Self {
         let state = VirtualClockState {
-            epoch_ms: real_clock.now_ms() - real_clock.raw_monotonic_ms(),
+            epoch_ms: real_clock.now_ms() - real_clock.monotonic_ms().get(),
             ahead_ms: 0,
             paused_at: None,
             jump: None,
@@ -192,42 +192,30 @@ impl VirtualClock {
         &self.real_clock
     }
 
-    #[doc(hidden)]
-    #[deprecated = "renamed to `real_clock`"]
-    pub fn pace(&self) -> &Clock {
-        self.real_clock()
-    }
-
     /// Wall clock: milliseconds since the Unix epoch.
     pub fn now_ms(&self) -> TimestampMs {
         match &self.adjustable {
             None => self.real_clock.now_ms(),
             Some(moved) => {
                 let state = moved.state.lock();
-                state.raw_monotonic_ms(&self.real_clock) + state.epoch_ms
+                state.elapsed_ms(&self.real_clock) + state.epoch_ms
             }
         }
     }
 
     /// Monotonic clock: milliseconds since an arbitrary origin. It jumps only when a test advances it.
-    pub fn raw_monotonic_ms(&self) -> i64 {
+    pub fn monotonic_ms(&self) -> MonotonicMs {
         match &self.adjustable {
-            None => self.real_clock.raw_monotonic_ms(),
-            Some(moved) => moved.state.lock().raw_monotonic_ms(&self.real_clock),
+            None => self.real_clock.monotonic_ms(),
+            Some(moved) => MonotonicMs::new(moved.state.lock().elapsed_ms(&self.real_clock)),
         }
-    }
-
-    #[doc(hidden)]
-    #[deprecated = "renamed to `raw_monotonic_ms`"]
-    pub fn steady_ms(&self) -> i64 {
-        self.raw_monotonic_ms()
     }
 
     /// Milliseconds by which this clock is ahead of real time, which clients use.
     pub fn ahead_ms(&self) -> i64 {
         self.adjustable.as_ref().map_or(0, |moved| {
             let state = moved.state.lock();
-            state.paused_at.map_or(state.ahead_ms, |at_ms| at_ms - self.real_clock.raw_monotonic_ms())
+            state.paused_at.map_or(state.ahead_ms, |at_ms| at_ms - self.real_clock.monotonic_ms().get())
         })
     }
 
@@ -236,19 +224,22 @@ impl VirtualClock {
         let Some(moved) = &self.adjustable else {
             return VirtualClockReading {
                 wall_ms: self.real_clock.now_ms(),
-                steady_ms: self.real_clock.raw_monotonic_ms(),
+                monotonic_ms: self.real_clock.monotonic_ms(),
                 skipped_ms: 0,
                 skips_until_ms: None,
             };
         };
 
         let state = moved.state.lock();
-        let steady_ms = state.raw_monotonic_ms(&self.real_clock);
+        let elapsed_ms = state.elapsed_ms(&self.real_clock);
         VirtualClockReading {
-            wall_ms: steady_ms + state.epoch_ms,
-            steady_ms,
+            wall_ms: elapsed_ms + state.epoch_ms,
+            monotonic_ms: MonotonicMs::new(elapsed_ms),
             skipped_ms: state.skipped_ms,
-            skips_until_ms: state.jump.filter(|jump| jump.keeps_sessions).map(|jump| jump.to_ms),
+            skips_until_ms: state
+                .jump
+                .filter(|jump| jump.keeps_sessions)
+                .map(|jump| MonotonicMs::new(jump.to_ms)),
         }
     }
 
@@ -267,27 +258,32 @@ impl VirtualClock {
     }
 
     /// Waits until the monotonic clock reaches `deadline_ms`. Cancel safe.
-    pub fn sleep_until(&self, deadline_ms: i64) -> impl Future<Output = ()> + Send + use<> {
-        self.sleep_until_next(deadline_ms, i64::MAX)
+    pub fn sleep_until(&self, deadline_ms: MonotonicMs) -> impl Future<Output = ()> + Send + use<> {
+        self.sleep_until_next(deadline_ms, MonotonicMs::MAX)
+    }
+
+    /// Waits for a duration that begins with the call, not with the first poll. Cancel safe.
+    pub fn sleep_for(&self, duration_ms: i64) -> impl Future<Output = ()> + Send + use<> {
+        self.sleep_until(self.monotonic_ms() + duration_ms)
     }
 
     /// Waits for the next run of periodic work that can catch up later, so that a jump may skip runs. Cancel safe.
-    pub fn sleep_until_round(&self, deadline_ms: i64) -> impl Future<Output = ()> + Send + use<> {
-        self.sleep_until_next(i64::MAX, deadline_ms)
+    pub fn sleep_until_round(&self, deadline_ms: MonotonicMs) -> impl Future<Output = ()> + Send + use<> {
+        self.sleep_until_next(MonotonicMs::MAX, deadline_ms)
     }
 
     /// Waits for a deadline like [`Self::sleep_until`] or a periodic run like [`Self::sleep_until_round`], whichever is
     /// first.
     pub fn sleep_until_next(
         &self,
-        deadline_ms: i64,
-        round_ms: i64,
+        deadline_ms: MonotonicMs,
+        round_ms: MonotonicMs,
     ) -> impl Future<Output = ()> + Send + use<> {
         // Register eagerly: `select!` never polls the future of a disabled branch.
         let sleeping = self
             .adjustable
             .as_ref()
-            .map(|moved| SleepRegistration::begin(moved, self.id, deadline_ms, round_ms));
+            .map(|moved| SleepRegistration::begin(moved, self.id, deadline_ms.get(), round_ms.get()));
         let real_clock = self.real_clock.clone();
         async move {
             let Some(sleeping) = sleeping else {
@@ -311,18 +307,13 @@ impl VirtualClock {
         }
     }
 
-    /// End of the current jump if it keeps sessions alive, since clients cannot heartbeat during it; otherwise `None`.
-    pub fn sessions_stay_until_ms(&self) -> Option<i64> {
-        self.read().skips_until_ms
-    }
-
     /// Pauses the clock, or resumes it from the paused time.
     pub fn set_running(&self, is_running: bool) {
         let Some(moved) = &self.adjustable else { return };
         let mut state = moved.state.lock();
-        let now_ms = state.raw_monotonic_ms(&self.real_clock);
+        let now_ms = state.elapsed_ms(&self.real_clock);
         state.paused_at = (!is_running).then_some(now_ms);
-        state.ahead_ms = now_ms - self.real_clock.raw_monotonic_ms();
+        state.ahead_ms = now_ms - self.real_clock.monotonic_ms().get();
         state.wake_all();
     }
 
@@ -351,7 +342,7 @@ impl VirtualClock {
     /// Advances the clock. Returns once all work that became due has finished.
     pub async fn forward(&self, by_ms: i64, keeps_sessions: bool) {
         if let Err(reason) = self.jump(by_ms, keeps_sessions, || async { Ok(()) }).await {
-            crate::warn!(reason, "clock advance is incomplete");
+            tracing::warn!(reason, "clock advance is incomplete");
         }
     }
 
@@ -372,7 +363,7 @@ impl VirtualClock {
 
         let (runs, jump) = {
             let mut state = moved.state.lock();
-            let from_ms = state.raw_monotonic_ms(&self.real_clock);
+            let from_ms = state.elapsed_ms(&self.real_clock);
             let jump = Jump { from_ms, to_ms: from_ms.saturating_add(by_ms.max(0)), keeps_sessions };
             let runs = state.paused_at.replace(from_ms).is_none();
             state.jump = Some(jump);
@@ -454,20 +445,15 @@ impl SleepRegistration {
     }
 
     /// Time on the real-time clock at which this clock may reach the deadline; `None` if the task is due.
-    fn wakes_at(&self, real_clock: &Clock) -> Option<i64> {
+    fn wakes_at(&self, real_clock: &Clock) -> Option<MonotonicMs> {
         let state = self.moved.state.lock();
         let sleeper = state.sleepers.get(&self.number)?;
-        let left_ms =
-            sleeper.deadline_ms.min(sleeper.round_ms).saturating_sub(state.raw_monotonic_ms(real_clock));
+        let left_ms = sleeper.deadline_ms.min(sleeper.round_ms).saturating_sub(state.elapsed_ms(real_clock));
         if sleeper.is_due || (state.jump.is_none() && left_ms <= 0) {
             return None;
         }
         // A paused or jumping clock wakes the task explicitly.
-        Some(if state.paused_at.is_some() {
-            i64::MAX
-        } else {
-            real_clock.raw_monotonic_ms().saturating_add(left_ms)
-        })
+        Some(if state.paused_at.is_some() { MonotonicMs::MAX } else { real_clock.monotonic_ms() + left_ms })
     }
 }
 
@@ -496,10 +482,10 @@ mod tests {
         let (clock, notes) = (clock.clone(), Arc::clone(notes));
         tokio::spawn(async move {
             loop {
-                clock.sleep_until(clock.raw_monotonic_ms() + every_ms).await;
+                clock.sleep_for(every_ms).await;
                 // The jump must wait for work that yields.
                 tokio::task::yield_now().await;
-                notes.lock().push((name, clock.raw_monotonic_ms() / HOUR_MS));
+                notes.lock().push((name, clock.monotonic_ms().get() / HOUR_MS));
             }
         });
     }
@@ -526,13 +512,13 @@ mod tests {
         let noted = Arc::clone(&woken_at);
         tokio::spawn(async move {
             // Cancel the first sleep, as an incoming request would.
-            drop(own.sleep_until(HOUR_MS));
+            drop(own.sleep_until(MonotonicMs::new(HOUR_MS)));
             tokio::task::yield_now().await;
             for hours in 1..=2 {
-                let sleep = own.sleep_until(hours * HOUR_MS);
+                let sleep = own.sleep_until(MonotonicMs::new(hours * HOUR_MS));
                 tokio::task::yield_now().await;
                 sleep.await;
-                noted.lock().push(own.raw_monotonic_ms() / HOUR_MS);
+                noted.lock().push(own.monotonic_ms().get() / HOUR_MS);
             }
         });
         clock.forward(3 * HOUR_MS, false).await;
@@ -561,7 +547,7 @@ mod tests {
         clock.set_running(false);
         pace.advance(500);
         assert_eq!((clock.now_ms(), clock.runs()), (1_000, false));
-        let sleeper = tokio::spawn(clock.sleep_until(1_100));
+        let sleeper = tokio::spawn(clock.sleep_until(MonotonicMs::new(1_100)));
         tokio::task::yield_now().await;
         clock.set_running(true);
         pace.advance(99);
@@ -579,7 +565,7 @@ mod tests {
         let (own, counted) = (clock.clone(), Arc::clone(&count));
         tokio::spawn(async move {
             loop {
-                own.sleep_until_round(own.raw_monotonic_ms() + 1).await;
+                own.sleep_until_round(own.monotonic_ms() + 1).await;
                 *counted.lock() += 1;
             }
         });

@@ -10,10 +10,6 @@ use std::path::PathBuf;
 /// Kafka's error codes (`org.apache.kafka.common.protocol.Errors`). Success is `Ok`, and 0 on the wire.
 pub use kafka_protocol::error::ResponseError as ErrorCode;
 
-/// Codes of Kafka 4.4, which the crate does not name.
-pub const STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED: ErrorCode = ErrorCode::Unknown(135);
-pub const CONTROLLER_ID_NOT_REGISTERED: ErrorCode = ErrorCode::Unknown(136);
-
 /// Names and messages of Kafka's error codes, one per line from code -1 on. Both are part of the protocol:
 /// clients show them, and some responses carry them.
 const CODES: &str = include_str!("codes.txt");
@@ -120,9 +116,8 @@ mod tests {
             assert!(sentence(code).ends_with('.'), "{code}");
             known += 1;
         }
-        // The crate lacks the three codes of Kafka 4.4.
-        assert_eq!(usize::try_from(known), Ok(CODES.lines().count() - 5));
-        assert_eq!(name(CONTROLLER_ID_NOT_REGISTERED), "CONTROLLER_ID_NOT_REGISTERED");
+        assert_eq!(usize::try_from(known), Ok(CODES.lines().count() - 2));
+        assert_eq!(name(ErrorCode::ControllerIdNotRegistered), "CONTROLLER_ID_NOT_REGISTERED");
         assert_eq!(name(ErrorCode::UnknownServerError), "UNKNOWN_SERVER_ERROR");
         assert_eq!(name(ErrorCode::Unknown(i16::MAX)), "UNKNOWN");
         let error = ApiError::new(ErrorCode::UnknownTopicOrPartition);

@@ -58,7 +58,7 @@ pub fn raise_limit() {
         let is_more = limit.is_none_or(|limit| current.is_some_and(|current| limit > current));
         is_more && OpenFilesLimit { current: limit, maximum }.set().is_ok()
     });
-    crate::debug!(?current, ?maximum, raised, "limit of open files");
+    tracing::debug!(?current, ?maximum, raised, "limit of open files");
 }
 
 #[cfg(test)]

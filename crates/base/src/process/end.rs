@@ -38,10 +38,10 @@ pub fn end(code: i32) -> ! {
 pub fn exit_on_panic() {
     panic::set_hook(Box::new(|panic| {
         if IS_CONTAINED.get() {
-            crate::error!(panic = %describe(panic), "panic while reading a request");
+            tracing::error!(panic = %describe(panic), "panic while reading a request");
             return;
         }
-        crate::error!(panic = %describe(panic), "panic, exiting");
+        tracing::error!(panic = %describe(panic), "panic, exiting");
         end(PANICKED);
     }));
 }

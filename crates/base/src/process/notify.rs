@@ -11,6 +11,6 @@ pub const STOPPING: &str = "STOPPING=1";
 pub fn notify(state: &str) {
     let Some(socket) = std::env::var_os("NOTIFY_SOCKET").filter(|socket| !socket.is_empty()) else { return };
     if let Err(error) = send_datagram(&socket, state.as_bytes()) {
-        crate::warn!(%error, state, "cannot notify service manager");
+        tracing::warn!(%error, state, "cannot notify service manager");
     }
 }

@@ -125,7 +125,7 @@ impl OutputChannel {
                 if behind.is_empty() { std::mem::take(&mut queue.lost) } else { 0 }
             };
             if lost > 0 {
-                crate::warn!(output = name, lines = lost, "lost log lines");
+                tracing::warn!(output = name, lines = lost, "lost log lines");
             }
         }
     }

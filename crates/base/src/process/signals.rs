@@ -36,14 +36,14 @@ pub fn stop_requests() -> io::Result<CancellationToken> {
             let code = ENDED_BY_SIGNAL + signal.number();
             match first_signal_at {
                 None => {
-                    crate::info!("{name} received, stopping");
+                    tracing::info!("{name} received, stopping");
                     first_signal_at = Some(Instant::now());
                     token.cancel();
                     end_after(STOP_MAX, code);
                 }
                 // A closing terminal sends SIGHUP several times.
                 Some(received_at) if !signal.is_hangup() && received_at.elapsed() > ONE_REQUEST => {
-                    crate::warn!("{name} received again, exiting");
+                    tracing::warn!("{name} received again, exiting");
                     end(code);
                 }
                 Some(_) => {}
@@ -57,7 +57,7 @@ pub fn stop_requests() -> io::Result<CancellationToken> {
 fn end_after(time: Duration, code: i32) {
     let wait = move || {
         thread::sleep(time);
-        crate::error!(seconds = time.as_secs(), "shutdown timed out, exiting");
+        tracing::error!(seconds = time.as_secs(), "shutdown timed out, exiting");
         end(code);
     };
     // Without this thread a second signal still ends a process that hangs.
@@ -73,7 +73,7 @@ pub fn exit_on_stdin_eof() -> io::Result<()> {
     let wait = || {
         // Input is discarded.
         let ended = io::copy(&mut io::stdin(), &mut io::sink());
-        crate::warn!(error = ended.err().map(tracing::field::display), "standard input closed, exiting");
+        tracing::warn!(error = ended.err().map(tracing::field::display), "standard input closed, exiting");
         end(super::end::STDIN_CLOSED);
     };
     thread::Builder::new().name("klamm-input".to_owned()).spawn(wait).map(drop)

@@ -83,7 +83,7 @@ fn remove(path: &Path) {
         match fs::remove_dir_all(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return,
             Err(error) if attempt == ATTEMPTS => {
-                crate::warn!(directory = %path.display(), %error, "cannot remove temporary directory");
+                tracing::warn!(directory = %path.display(), %error, "cannot remove temporary directory");
             }
             Err(_) => {}
             Ok(()) => return,
@@ -114,7 +114,7 @@ fn remove_abandoned(parent: &Path) {
         let is_ours = entry.file_name().to_str().is_some_and(|name| name.starts_with(PREFIX))
             && entry.metadata().is_ok_and(|found| found.is_dir() && platform::owner(&found) == user);
         if is_ours && let Some(_lock) = lock(&entry.path(), false) {
-            crate::info!(directory = %entry.path().display(), "removing temporary directory of an exited process");
+            tracing::info!(directory = %entry.path().display(), "removing temporary directory of an exited process");
             remove(&entry.path());
         }
     }

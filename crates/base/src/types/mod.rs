@@ -107,7 +107,7 @@ pub fn parse_kafka_id(text: &str) -> Option<Uuid> {
 
 /// Creates a random UUID that Kafka accepts. It is never a reserved one, and its text never starts with a
 /// dash, which command-line tools would take for an option (`Uuid.randomUuid`).
-pub fn random_kafka_id(random: &mut impl rand::Rng) -> Uuid {
+pub fn random_kafka_id(random: &mut impl rand::RngExt) -> Uuid {
     loop {
         let id = uuid::Builder::from_random_bytes(random.random()).into_uuid();
         if id.as_u128() > 100 && !kafka_id(id).starts_with('-') {

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 
 use super::Admin;
 use super::origin::{Refused, Route, Trust};
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::MonotonicMs;
 use klamm_base::metrics::HTTP_LISTENER;
 use klamm_metadata::granted::HASHES;
 use klamm_metadata::image::{ScramCredentialImage, SecurityImage};
@@ -184,7 +184,7 @@ impl HttpUsers {
             paths.map(|(path, _)| *path).collect::<Vec<_>>().join(" ")
         };
         let login = self.is_secured.then(|| self.means());
-        klamm_base::info!(%address, open = paths(true), restricted = paths(false), login, "HTTP access from other machines");
+        tracing::info!(%address, open = paths(true), restricted = paths(false), login, "HTTP access from other machines");
     }
 
     /// Listener, mechanism and SASL message that stand for an `Authorization` header.

@@ -97,7 +97,7 @@ impl BudgetedBytes {
 pub(crate) async fn run(sockets: ListenerSockets, port: Port) {
     let address = sockets.local();
     let login = port.users.is_secured.then(|| port.users.means());
-    klamm_base::info!(%address, https = port.tls.is_some(), login, "serving the schema registry");
+    tracing::info!(%address, https = port.tls.is_some(), login, "serving the schema registry");
 
     let connections_max =
         usize::try_from((Descriptors::now().connections / 4).min(CONNECTIONS_MAX)).unwrap_or(1);

@@ -62,7 +62,7 @@ async fn accept(
         match quota.admit(HTTP_LISTENER, peer.ip(), &broker.quotas.addresses(), limits).await {
             ConnectionAdmission::Admitted(admitted) => return (stream, peer, Some(admitted)),
             ConnectionAdmission::TooMany | ConnectionAdmission::TooFast(_) => {
-                klamm_base::debug!(%peer, "too many HTTP connections from this address");
+                tracing::debug!(%peer, "too many HTTP connections from this address");
             }
         }
     }
@@ -220,7 +220,7 @@ async fn connection(
 
     match ended {
         Ok(()) => resets.store(false, Ordering::Relaxed),
-        Err(error) => klamm_base::debug!(%error, "HTTP connection failed"),
+        Err(error) => tracing::debug!(%error, "HTTP connection failed"),
     }
 }
 

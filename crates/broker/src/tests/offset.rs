@@ -26,12 +26,10 @@ const ONE_PARTITION: (&str, &str) = ("offsets.topic.num.partitions", "1");
 async fn fetch_offsets(broker: &Broker) -> Option<ErrorCode> {
     let address = Address { host: "127.0.0.1".into(), port: broker.kafka_addr().port() };
     let peer = Peer::new(address, PeerOptions::new("consumer", Clock::system()));
-    let request = OffsetFetchRequest {
-        group_id: GROUP.to_owned(),
-        topics: None,
-        require_stable: true,
-        ..OffsetFetchRequest::default()
-    };
+    let request = OffsetFetchRequest::default()
+        .with_group_id(GROUP.to_owned())
+        .with_topics(None)
+        .with_require_stable(true);
     let timeout_ms = PATIENCE.as_millis().try_into().unwrap();
     let response: OffsetFetchResponse = peer.call(request, 7..=7, timeout_ms).await.unwrap().response;
     ErrorCode::try_from_code(response.error_code)

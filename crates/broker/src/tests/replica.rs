@@ -104,13 +104,11 @@ async fn register(broker: &Broker, peer: &Peer) {
     let registered = peer.call(request, 4..=4, 60_000).await.unwrap().response;
     assert_eq!(registered.error_code, 0);
     for want_fence in [true, false] {
-        let request = BrokerHeartbeatRequest {
-            broker_id: FOLLOWER,
-            broker_epoch: registered.broker_epoch,
-            current_metadata_offset: Offset::MAX,
-            want_fence,
-            ..BrokerHeartbeatRequest::default()
-        };
+        let request = BrokerHeartbeatRequest::default()
+            .with_broker_id(FOLLOWER)
+            .with_broker_epoch(registered.broker_epoch)
+            .with_current_metadata_offset(Offset::MAX)
+            .with_want_fence(want_fence);
         assert_eq!(peer.call(request, 1..=2, 60_000).await.unwrap().response.error_code, 0);
     }
 }

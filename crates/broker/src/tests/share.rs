@@ -147,20 +147,17 @@ async fn share_consumers_are_disconnected_while_a_stopping_broker_still_answers(
         let address = Address { host: "127.0.0.1".into(), port: broker.kafka_addr().port() };
         Peer::new(address, PeerOptions::new("consumer", Clock::system()))
     };
-    let fetch =
-        ShareFetchRequest { group_id: Some("g".into()), member_id: Some("m".into()), ..Default::default() };
+    let fetch = ShareFetchRequest::default().with_group_id(Some("g".into())).with_member_id(Some("m".into()));
     let consumer = connect();
     assert_eq!(consumer.call(fetch, 1..=1, 60_000).await.unwrap().response.error_code, 0);
 
     lifecycle::move_leaderships(&broker.handles, broker.lifecycle.as_ref().unwrap()).await;
 
     // The session ends with its connection. The Java client reports that as NOT_LEADER_OR_FOLLOWER.
-    let acknowledge = ShareAcknowledgeRequest {
-        group_id: Some("g".into()),
-        member_id: Some("m".into()),
-        share_session_epoch: i32::MAX,
-        ..Default::default()
-    };
+    let acknowledge = ShareAcknowledgeRequest::default()
+        .with_group_id(Some("g".into()))
+        .with_member_id(Some("m".into()))
+        .with_share_session_epoch(i32::MAX);
     let reconnected = connect();
     let session_ended = async {
         loop {

@@ -11,13 +11,12 @@ use kafka_protocol::messages::{
 use crate::cluster::Cluster;
 use crate::failure::{Failure, check, only, unless};
 use crate::text;
+use kafka_protocol::messages::describe_log_dirs_request::{DescribableLogDirTopic, DescribeLogDirsRequest};
+use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use klamm_activity::{Query, Report, TAG};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{CLUSTER_METADATA_TOPIC, NodeId};
 use klamm_protocol::messages::UnregisterControllerRequest;
-use klamm_protocol::messages::describe_log_dirs::{
-    DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResult,
-};
 
 /// Key that makes a running controller add itself to the voters.
 pub const AUTO_JOIN: &str = "controller.quorum.auto.join.enable";
@@ -129,7 +128,7 @@ pub async fn unregister_broker(cluster: &Cluster, id: NodeId) -> Result<(), Fail
 }
 
 pub async fn unregister_controller(cluster: &Cluster, id: NodeId) -> Result<(), Failure> {
-    let request = UnregisterControllerRequest { controller_id: id, ..Default::default() };
+    let request = UnregisterControllerRequest::default().with_controller_id(id);
     let response = cluster.ask_controller(request).await?;
     check(response.error_code, response.error_message.as_deref())
 }
@@ -146,7 +145,7 @@ pub async fn log_dirs(
         topics: Option<Vec<DescribableLogDirTopic>>,
     ) -> BoxFuture<'_, Result<Vec<DescribeLogDirsResult>, Failure>> {
         Box::pin(async move {
-            let request = DescribeLogDirsRequest { topics, ..DescribeLogDirsRequest::default() };
+            let request = DescribeLogDirsRequest::default().with_topics(topics);
             let response = cluster.ask_node(broker, request).await?;
             check(response.error_code, None)?;
             Ok(response.results)

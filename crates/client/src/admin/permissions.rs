@@ -1,5 +1,6 @@
 //! Finds out whether the user has a permission, and changes nothing.
 
+use kafka_protocol::messages::GroupId;
 use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{IncrementalAlterConfigsRequest, MetadataRequest, TopicName};
@@ -8,10 +9,10 @@ use super::configs::ConfigResourceKind;
 use crate::cluster::Cluster;
 use crate::failure::{Failure, only};
 use crate::text;
-use klamm_base::error::ErrorCode;
-use klamm_protocol::messages::offset_commit::{
+use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
+use klamm_base::error::ErrorCode;
 pub use klamm_security::acl::Operation;
 
 /// Returns those of the operations that are not allowed on a topic, which need not exist.
@@ -31,18 +32,10 @@ pub async fn missing_on_topic(
 
 /// True if the user may set a group's offsets. Any broker checks that before it refuses a partition that cannot exist.
 pub async fn may_commit(cluster: &Cluster, group: &str, topic: &str) -> Result<bool, Failure> {
-    let partition =
-        OffsetCommitRequestPartition { partition_index: -1, ..OffsetCommitRequestPartition::default() };
-    let topic = OffsetCommitRequestTopic {
-        name: topic.to_owned(),
-        partitions: vec![partition],
-        ..OffsetCommitRequestTopic::default()
-    };
-    let request = OffsetCommitRequest {
-        group_id: group.to_owned(),
-        topics: vec![topic],
-        ..OffsetCommitRequest::default()
-    };
+    let partition = OffsetCommitRequestPartition::default().with_partition_index(-1);
+    let topic =
+        OffsetCommitRequestTopic::default().with_name(TopicName(text(&topic))).with_partitions(vec![partition]);
+    let request = OffsetCommitRequest::default().with_group_id(GroupId(text(&group))).with_topics(vec![topic]);
 
     // Version 10 has topic ids in place of names.
     let response = cluster.ask_in(request, 2..=9).await?;

@@ -11,7 +11,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::grant::Grant;
 use crate::identity_provider::ProviderEndpoint;
 use crate::security::failed;
-use klamm_base::clock::{Clock, MonotonicClock as _};
+use klamm_base::clock::Clock;
 use klamm_config::oauth::{OAuthConfig, OAuthSettings};
 use klamm_http_client::{HttpFailure, RetryBackoff};
 use klamm_security::jwt::Jwt;
@@ -127,7 +127,7 @@ impl Refresher {
                     let reason = format!("cannot get a token from {}: {failure}", self.endpoint);
                     // The first failure is reported by the caller.
                     if self.state.borrow().token.is_some() {
-                        klamm_base::warn!(%reason, "cannot refresh OAUTHBEARER token");
+                        tracing::warn!(%reason, "cannot refresh OAUTHBEARER token");
                     }
                     self.state.send_modify(|state| state.failure = Some(reason));
                     if failure.is_permanent { REFUSED_PAUSE_MS } else { PAUSE_MS }
@@ -135,7 +135,7 @@ impl Refresher {
             };
 
             tokio::select! {
-                () = clock.sleep_to(monotonic_ms + pause_ms) => {}
+                () = clock.sleep_until(monotonic_ms + pause_ms) => {}
                 () = expired => {}
             }
         }

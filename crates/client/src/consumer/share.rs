@@ -22,16 +22,16 @@ use crate::cluster::{Cluster, Coordinator};
 use crate::failure::{Failure, check};
 use crate::partition::{self, check_crc, invalid};
 use crate::text;
+use kafka_protocol::messages::share_acknowledge_request::{
+ AcknowledgementBatch,    AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest,
+};
+use kafka_protocol::messages::share_fetch_request::{
+    FetchPartition, FetchTopic, ShareFetchRequest,
+};
+use kafka_protocol::messages::share_fetch_response::{AcquiredRecords, ShareFetchResponse};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, TopicPartition, kafka_id, random_kafka_id};
 use klamm_config::key::ConfigError;
-use klamm_protocol::messages::share_acknowledge::{
-    ShareAcknowledgePartition, ShareAcknowledgeRequest, ShareAcknowledgeTopic,
-};
-use klamm_protocol::messages::share_fetch::{
-    ShareAcknowledgementBatch, ShareAcquiredRecords, ShareFetchPartition, ShareFetchRequest,
-    ShareFetchResponse, ShareFetchTopic,
-};
 
 /// Epoch that opens a session or joins the group, and the one that ends either.
 const FIRST_EPOCH: i32 = 0;
@@ -114,7 +114,7 @@ struct ShareFetchSession {
 /// The records of one response, which are locked until they are acknowledged.
 pub struct AcquiredDelivery {
     pub records: Vec<ConsumedRecord>,
-    ranges: Vec<(PartitionToFetch, Vec<ShareAcquiredRecords>)>,
+    ranges: Vec<(PartitionToFetch, Vec<AcquiredRecords>)>,
     session: ShareFetchSession,
 }
 
@@ -209,14 +209,14 @@ impl ShareConsumer {
                 .zip(outcomes.clone())
                 .filter(|(consumed, _)| Arc::ptr_eq(&consumed.position, position))
                 .map(|(consumed, outcome)| (consumed.record.offset, outcome));
-            partitions.push(ShareAcknowledgePartition {
-                partition_index: position.partition.partition,
-                acknowledgement_batches: batches(ranges, outcomes_by_offset),
-                ..Default::default()
-            });
+            partitions.push(
+                AcknowledgePartition::default()
+                    .with_partition_index(position.partition.partition)
+                    .with_acknowledgement_batches(batches(ranges, outcomes_by_offset)),
+            );
         }
         let topic_id = ranges.first().map(|((_, id), _)| *id).unwrap_or_default();
-        let topic = ShareAcknowledgeTopic { topic_id, partitions, ..Default::default() };
+        let topic = AcknowledgeTopic::default().with_topic_id(topic_id).with_partitions(partitions);
 
         match self.member.acknowledge(&session.peer, session.epoch, vec![topic]).await {
             Ok(()) => {
@@ -311,28 +311,23 @@ impl ShareMemberClient {
 
     fn fetch_request(&self, session: &ShareFetchSession) -> ShareFetchRequest {
         let ShareConfig { consumer, records_max, is_limit_strict } = &self.config;
-        let partitions = session.partitions.iter().map(|(position, _)| ShareFetchPartition {
-            partition_index: position.partition.partition,
-            ..Default::default()
+        let partitions = session.partitions.iter().map(|(position, _)| {
+            FetchPartition::default().with_partition_index(position.partition.partition)
         });
         let topic_id = session.partitions.first().map(|(_, id)| *id).unwrap_or_default();
-        ShareFetchRequest {
-            group_id: Some(self.group.clone()),
-            member_id: Some(self.id.clone()),
-            share_session_epoch: session.epoch,
-            max_wait_ms: consumer.fetch_wait_max_ms,
-            min_bytes: consumer.fetch_bytes_min,
-            max_bytes: consumer.fetch_bytes_max,
-            max_records: *records_max,
-            batch_size: *records_max,
-            share_acquire_mode: i8::from(*is_limit_strict),
-            topics: vec![ShareFetchTopic {
-                topic_id,
-                partitions: partitions.collect(),
-                ..Default::default()
-            }],
-            ..Default::default()
-        }
+        ShareFetchRequest::default()
+            .with_group_id(Some(GroupId(text(&self.group))))
+            .with_member_id(Some(text(&self.id)))
+            .with_share_session_epoch(session.epoch)
+            .with_max_wait_ms(consumer.fetch_wait_max_ms)
+            .with_min_bytes(consumer.fetch_bytes_min)
+            .with_max_bytes(consumer.fetch_bytes_max)
+            .with_max_records(*records_max)
+            .with_batch_size(*records_max)
+            .with_share_acquire_mode(i8::from(*is_limit_strict))
+            .with_topics(vec![
+                FetchTopic::default().with_topic_id(topic_id).with_partitions(partitions.collect()),
+            ])
     }
 
     /// Takes the acquired records out of a response, whose batches may hold others too.
@@ -356,7 +351,7 @@ impl ShareMemberClient {
                 continue;
             }
 
-            for batch in partition::batches(data.records)? {
+            for batch in partition::batches(data.records.unwrap_or_default())? {
                 if self.config.consumer.checks_crcs {
                     check_crc(&requested.0.partition, &batch)?;
                 }
@@ -388,15 +383,13 @@ impl ShareMemberClient {
         &self,
         peer: &Peer,
         epoch: i32,
-        topics: Vec<ShareAcknowledgeTopic>,
+        topics: Vec<AcknowledgeTopic>,
     ) -> Result<(), Failure> {
-        let request = ShareAcknowledgeRequest {
-            group_id: Some(self.group.clone()),
-            member_id: Some(self.id.clone()),
-            share_session_epoch: epoch,
-            topics,
-            ..Default::default()
-        };
+        let request = ShareAcknowledgeRequest::default()
+            .with_group_id(Some(GroupId(text(&self.group))))
+            .with_member_id(Some(text(&self.id)))
+            .with_share_session_epoch(epoch)
+            .with_topics(topics);
         let response = self.cluster.call(peer, request).await?;
         check(response.error_code, response.error_message.as_deref())?;
         let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
@@ -406,10 +399,10 @@ impl ShareMemberClient {
 
 /// Covers the acquired ranges with runs of equal outcomes, given in the order of their offsets.
 fn batches(
-    ranges: &[ShareAcquiredRecords],
+    ranges: &[AcquiredRecords],
     outcomes: impl Iterator<Item = (Offset, Acknowledge)>,
-) -> Vec<ShareAcknowledgementBatch> {
-    let mut batches: Vec<ShareAcknowledgementBatch> = Vec::new();
+) -> Vec<AcknowledgementBatch> {
+    let mut batches: Vec<AcknowledgementBatch> = Vec::new();
     let mut add = |first_offset: Offset, last_offset: Offset, outcome: Acknowledge| {
         let acknowledge_types = vec![outcome as i8];
         match batches.last_mut() {
@@ -419,12 +412,12 @@ fn batches(
             {
                 last.last_offset = last_offset;
             }
-            _ => batches.push(ShareAcknowledgementBatch {
-                first_offset,
-                last_offset,
-                acknowledge_types,
-                ..Default::default()
-            }),
+            _ => batches.push(
+                AcknowledgementBatch::default()
+                    .with_first_offset(first_offset)
+                    .with_last_offset(last_offset)
+                    .with_acknowledge_types(acknowledge_types),
+            ),
         }
     };
 
@@ -450,10 +443,8 @@ mod tests {
 
     #[test]
     fn acknowledgements_cover_exactly_the_acquired_offsets() {
-        let ranges = [(0, 5), (8, 8)].map(|(first_offset, last_offset)| ShareAcquiredRecords {
-            first_offset,
-            last_offset,
-            ..Default::default()
+        let ranges = [(0, 5), (8, 8)].map(|(first_offset, last_offset)| {
+            AcquiredRecords::default().with_first_offset(first_offset).with_last_offset(last_offset)
         });
         let found = batches(&ranges, [(1, Accept), (2, Accept), (3, Release), (8, Release)].into_iter());
         let runs: Vec<_> =

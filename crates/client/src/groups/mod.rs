@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::consumer_group_describe_response::{self, Assignment};
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
@@ -23,14 +24,14 @@ use super::cluster::{Cluster, Coordinator};
 use super::failure::{Failure, check, only};
 use super::text;
 use crate::{Address, ClientError};
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use kafka_protocol::messages::streams_group_describe_response;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 use klamm_protocol::messages::StreamsGroupDescribeRequest;
-use klamm_protocol::messages::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
-use klamm_protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
-use klamm_protocol::messages::streams_group_describe::{self};
 
 /// A group of consumers, of either protocol.
 #[derive(Clone, Debug)]
@@ -209,8 +210,8 @@ pub async fn describe_any_classic(cluster: &Cluster, id: &str) -> Result<Describ
 pub async fn describe_streams(
     cluster: &Cluster,
     id: &str,
-) -> Result<streams_group_describe::DescribedGroup, Failure> {
-    let request = StreamsGroupDescribeRequest { group_ids: vec![id.to_owned()], ..Default::default() };
+) -> Result<streams_group_describe_response::DescribedGroup, Failure> {
+    let request = StreamsGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(&id))]);
     cluster
         .ask_coordinator(Coordinator::Group, id, request, |response| {
             let group = only(response.groups, id)?;
@@ -347,9 +348,9 @@ pub async fn committed_at(
         ids: Vec<String>,
     ) -> BoxFuture<'_, Result<ByGroup<(CommittedPosition, String)>, Failure>> {
         Box::pin(async move {
-            let group = |group_id| OffsetFetchRequestGroup { group_id, topics: None, ..Default::default() };
-            let request =
-                OffsetFetchRequest { groups: ids.into_iter().map(group).collect(), ..Default::default() };
+            let group =
+                |id: String| OffsetFetchRequestGroup::default().with_group_id(GroupId(id.into())).with_topics(None);
+            let request = OffsetFetchRequest::default().with_groups(ids.into_iter().map(group).collect());
             // Version 10 has topic ids in place of names.
             let response = cluster.call_in(&*cluster.elected_peer(node)?, request, 8..=9).await?;
 
@@ -366,11 +367,11 @@ pub async fn committed_at(
                             partition: fetched.partition_index,
                         };
                         if committed.offset >= 0 {
-                            offsets.insert(partition, (committed, fetched.metadata.unwrap_or_default()));
+                            offsets.insert(partition, (committed, fetched.metadata.unwrap_or_default().to_string()));
                         }
                     }
                 }
-                (group.group_id, result.map(|()| offsets))
+                (group.group_id.to_string(), result.map(|()| offsets))
             });
             Ok(groups.collect())
         })
@@ -439,29 +440,26 @@ pub async fn commit_with_metadata(
         Box::pin(async move {
             let mut topics: Vec<OffsetCommitRequestTopic> = Vec::new();
             for (partition, (committed, metadata)) in offsets {
-                if topics.last().is_none_or(|topic| *topic.name != *partition.topic) {
-                    let name = partition.topic.to_string();
-                    topics.push(OffsetCommitRequestTopic { name, ..OffsetCommitRequestTopic::default() });
+                if topics.last().is_none_or(|topic| topic.name.as_str() != &*partition.topic) {
+                    topics.push(OffsetCommitRequestTopic::default().with_name(TopicName(text(&partition.topic))));
                 }
                 if let Some(topic) = topics.last_mut() {
-                    topic.partitions.push(OffsetCommitRequestPartition {
-                        partition_index: partition.partition,
-                        committed_offset: committed.offset,
-                        committed_leader_epoch: committed.leader_epoch.unwrap_or(-1),
-                        committed_metadata: Some(metadata.clone()),
-                        ..OffsetCommitRequestPartition::default()
-                    });
+                    topic.partitions.push(
+                        OffsetCommitRequestPartition::default()
+                            .with_partition_index(partition.partition)
+                            .with_committed_offset(committed.offset)
+                            .with_committed_leader_epoch(committed.leader_epoch.unwrap_or(-1))
+                            .with_committed_metadata(Some(metadata.clone().into())),
+                    );
                 }
             }
 
-            let request = OffsetCommitRequest {
-                group_id: group.to_owned(),
-                generation_id_or_member_epoch: committer.generation,
-                member_id: committer.member_id.clone(),
-                group_instance_id: committer.instance_id.clone(),
-                topics,
-                ..OffsetCommitRequest::default()
-            };
+            let request = OffsetCommitRequest::default()
+                .with_group_id(GroupId(text(&group)))
+                .with_generation_id_or_member_epoch(committer.generation)
+                .with_member_id(committer.member_id.clone().into())
+                .with_group_instance_id(committer.instance_id.clone().map(Into::into))
+                .with_topics(topics);
 
             cluster
                 .retry(|| async {

@@ -19,10 +19,10 @@ use crate::admin::by_topic;
 use crate::cluster::{Cluster, Coordinator};
 use crate::failure::{Failure, check, only};
 use crate::text;
-use klamm_base::types::TopicPartition;
-use klamm_protocol::messages::describe_share_group_offsets::{
+use kafka_protocol::messages::describe_share_group_offsets_request::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
 };
+use klamm_base::types::TopicPartition;
 
 pub async fn describe(cluster: &Cluster, id: &str) -> Result<DescribedGroup, Failure> {
     fn boxed<'a>(cluster: &'a Cluster, id: &'a str) -> BoxFuture<'a, Result<DescribedGroup, Failure>> {
@@ -63,9 +63,9 @@ pub async fn offsets_at(
     ids: Vec<String>,
 ) -> Result<super::ByGroup<ShareOffset>, Failure> {
     let group =
-        |group_id| DescribeShareGroupOffsetsRequestGroup { group_id, topics: None, ..Default::default() };
+        |id: String| DescribeShareGroupOffsetsRequestGroup::default().with_group_id(GroupId(id.into())).with_topics(None);
     let groups = ids.into_iter().map(group).collect();
-    let request = DescribeShareGroupOffsetsRequest { groups, ..Default::default() };
+    let request = DescribeShareGroupOffsetsRequest::default().with_groups(groups);
     let response = cluster.call(&*cluster.elected_peer(node)?, request).await?;
 
     let groups = response.groups.into_iter().map(|group| {
@@ -86,7 +86,7 @@ pub async fn offsets_at(
                 offsets.insert(id, offset);
             }
         }
-        (group.group_id, result.map(|()| offsets))
+        (group.group_id.to_string(), result.map(|()| offsets))
     });
     Ok(groups.collect())
 }

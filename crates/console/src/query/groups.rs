@@ -87,7 +87,7 @@ pub(crate) async fn find(visit: &Visit, id: &str) -> Result<Option<GroupInfo>, F
         } else if let Some(found) = groups::of_type(groups::share::describe(cluster, id).await)? {
             ("share", "share".to_owned(), found.group_state.to_string())
         } else if let Some(found) = groups::of_type(groups::describe_streams(cluster, id).await)? {
-            ("streams", "streams".to_owned(), found.group_state)
+            ("streams", "streams".to_owned(), found.group_state.to_string())
         } else {
             return Ok(None);
         };
@@ -351,7 +351,7 @@ async fn streams_members(visit: &Visit, group: &GroupInfo) -> Result<(Vec<Member
         let repartitioned = subtopology.repartition_source_topics.iter().map(|topic| &topic.name);
         (&subtopology.subtopology_id, subtopology.source_topics.iter().chain(repartitioned).collect())
     });
-    let inputs: HashMap<&String, Vec<&String>> = inputs.collect();
+    let inputs: HashMap<_, Vec<_>> = inputs.collect();
     let members = found.members.iter().map(|member| {
         let partitions = member.assignment.active_tasks.iter().flat_map(|tasks| {
             let topics = inputs.get(&tasks.subtopology_id).into_iter().flatten();
@@ -363,5 +363,5 @@ async fn streams_members(visit: &Visit, group: &GroupInfo) -> Result<(Vec<Member
             partitions,
         )
     });
-    Ok((members.collect(), found.assignor_name.clone().unwrap_or_default()))
+    Ok((members.collect(), found.assignor_name.clone().unwrap_or_default().to_string()))
 }

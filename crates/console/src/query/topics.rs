@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use serde::Serialize;
 use uuid::Uuid;
@@ -10,6 +11,7 @@ use uuid::Uuid;
 use super::nodes::query_each_node;
 use crate::error::{Error, Result};
 use crate::visit::Visit;
+use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use klamm_base::error::ErrorCode;
 use klamm_base::text::similar;
 use klamm_base::types::{NodeId, Offset, TimestampMs, TopicPartition};
@@ -17,7 +19,6 @@ use klamm_client::admin::nodes::log_dirs;
 use klamm_client::failure::check;
 use klamm_client::offsets::{EARLIEST, LATEST, list_offsets_with};
 use klamm_client::reader::Chunks;
-use klamm_protocol::messages::describe_log_dirs::DescribableLogDirTopic;
 use klamm_security::acl::{Operation, ResourceType};
 
 #[derive(Clone, Debug, Default, Serialize)]
@@ -202,10 +203,10 @@ pub(crate) async fn add_sizes(visit: &Visit, topics: &mut [TopicDetails]) {
 
     let requested: Vec<_> = topics
         .iter()
-        .map(|topic| DescribableLogDirTopic {
-            topic: topic.name.clone(),
-            partitions: topic.partitions.iter().map(|partition| partition.partition).collect(),
-            ..DescribableLogDirTopic::default()
+        .map(|topic| {
+            DescribableLogDirTopic::default()
+                .with_topic(TopicName(topic.name.clone().into()))
+                .with_partitions(topic.partitions.iter().map(|partition| partition.partition).collect())
         })
         .collect();
     let responses = query_each_node(visit, visit.cluster.node_ids(), "the log sizes", |node| {

@@ -150,7 +150,6 @@ pub struct ClusterView {
     /// Defaults for streams groups.
     pub streams_times: StreamsTimes,
     /// Topics whose committed offsets do not expire, or `*` for all.
-    #[doc(hidden)]
     pub held_topics: Arc<HashSet<String>>,
     topics: OrdMap<Arc<str>, Arc<ClusterViewTopic>>,
     names: OrdMap<Uuid, Arc<str>>,

@@ -23,10 +23,6 @@ use klamm_records::group::{
     OFFSET_COMMIT, OffsetCommitKey, OffsetCommitValue,
 };
 
-// The protocol tests of a release use this name.
-#[doc(hidden)]
-pub use OffsetsTopicRecord as Record;
-
 /// Version of group metadata. Kafka's brokers write no newer one, and tools that read the topic know no newer one.
 const GROUP_METADATA_VERSION: i16 = 3;
 /// Version of committed offsets without an expire timestamp.

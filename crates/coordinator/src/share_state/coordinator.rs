@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use klamm_base::clock::MonotonicClock as _;
-use klamm_base::{debug, warn};
 use parking_lot::Mutex;
+use tracing::{debug, warn};
 use uuid::Uuid;
 
 use super::core::{ShareStateCore, ShareStateRequest, ShareStateResponse};
@@ -56,7 +55,7 @@ impl Coordinator<ShareStateCore> {
         samples.put(&table::SHARE_STATE_PARTITIONS, &["active"], partitions);
         samples.put(&table::SHARE_STATE_WRITES_TOTAL, &[], context.writes.load(Ordering::Relaxed));
 
-        let now_ms = self.clock.raw_monotonic_ms();
+        let now_ms = self.clock.monotonic_ms().get();
         let loads = [&table::SHARE_STATE_LOAD_TIME_AVG, &table::SHARE_STATE_LOAD_TIME_MAX];
         let writes = [&table::SHARE_STATE_WRITE_LATENCY_AVG, &table::SHARE_STATE_WRITE_LATENCY_MAX];
         for ([average, max], times) in [(loads, &*self.load_times), (writes, &context.write_times)] {

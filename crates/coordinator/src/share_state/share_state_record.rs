@@ -14,12 +14,6 @@ use klamm_records::share_state::{
     BatchSchema, SNAPSHOT, ShareSnapshotValue, ShareStateKey, ShareUpdateValue, UPDATE,
 };
 
-// The protocol tests of a release use these names.
-#[doc(hidden)]
-pub use ShareStateRecord as Record;
-#[doc(hidden)]
-pub use ShareStateValue as Value;
-
 /// Only version of the values.
 const VERSION: i16 = 0;
 

@@ -3,7 +3,7 @@
 use futures_util::future::{BoxFuture, try_join_all};
 
 use super::core::EndedTransaction;
-use klamm_base::clock::{Clock, MonotonicClock as _};
+use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TopicPartition;
 use klamm_log::TransactionMarker;
@@ -74,11 +74,11 @@ async fn write_one(
             // A deleted topic needs no marker.
             Ok(()) | Err(ErrorCode::UnknownTopicOrPartition) => return Ok(()),
             Err(code @ (ErrorCode::InvalidProducerEpoch | ErrorCode::TransactionCoordinatorFenced)) => {
-                klamm_base::error!(transactional_id = %id, %partition, %code, "cannot end transaction");
+                tracing::error!(transactional_id = %id, %partition, %code, "cannot end transaction");
                 return Err(CoordinatorReplaced);
             }
             Err(code) => {
-                klamm_base::info!(transactional_id = %id, %partition, %code, "retrying transaction marker");
+                tracing::info!(transactional_id = %id, %partition, %code, "retrying transaction marker");
             }
         }
         clock.sleep_for(RETRY_MS).await;

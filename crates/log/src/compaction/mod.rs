@@ -38,7 +38,6 @@ use futures_util::stream::FuturesUnordered;
 use super::cleaner::{CleanerMetrics, CleanerSettings, CleaningStats};
 use super::manager::LogManager;
 use super::partition::{Partition, PartitionInner};
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::StorageError;
 use klamm_base::types::TimestampMs;
 use klamm_storage::WritePurpose;
@@ -113,7 +112,7 @@ impl LogManager {
             let _working = (!running.is_empty()).then(|| clock.worker());
             tokio::select! {
                 Some(()) = running.next() => {}
-                () = clock.sleep_until_round(next_ms.get()) => {}
+                () = clock.sleep_until_round(next_ms) => {}
             }
         }
     }
@@ -210,16 +209,16 @@ impl LogManager {
                 log_cleaning(&partition, &stats, took_ms);
                 self.cleaner.record_pass(stats, took_ms);
             }
-            Ok(None) => klamm_base::debug!(partition = partition.name(), "cleaning cancelled"),
+            Ok(None) => tracing::debug!(partition = partition.name(), "cleaning cancelled"),
             // The writer has logged the error. The cleaning restarts when the store has recovered.
             Err(StorageError::Write(_)) => {}
             // A read error is retried, unless the data is damaged.
             Err(StorageError::Read(error)) => {
-                klamm_base::warn!(partition = partition.name(), error, "cleaning failed");
+                tracing::warn!(partition = partition.name(), error, "cleaning failed");
             }
             Err(error) => {
                 self.cleaner.state.lock().uncleanable.insert(partition.id());
-                klamm_base::error!(
+                tracing::error!(
                     partition = partition.name(),
                     %error,
                     "cannot clean log, skipping it until restart or repair"
@@ -255,14 +254,14 @@ impl LogManager {
             let rate = self.cleaner.settings.load().io_bytes_per_second_max;
             let free_at_ms = self.cleaner.throttle.lock().record_io(step.bytes, rate, clock.monotonic_ms());
             while clock.monotonic_ms() < free_at_ms && !pass.is_obsolete() {
-                clock.sleep_to(free_at_ms.min(clock.monotonic_ms() + THROTTLED_CHECK_MS)).await;
+                clock.sleep_until(free_at_ms.min(clock.monotonic_ms() + THROTTLED_CHECK_MS)).await;
             }
         }
     }
 }
 
 fn log_cleaning(partition: &Partition, stats: &CleaningStats, took_ms: i64) {
-    klamm_base::info!(
+    tracing::info!(
         partition = partition.name(),
         took_ms,
         indexed_bytes = stats.indexed_bytes,

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use super::LogManager;
-use klamm_base::clock::MonotonicClock as _;
 
 impl LogManager {
     /// Stores a high watermark at most `interval_ms` after it moved. Sleeps while none moves. Drop the future to

@@ -14,7 +14,6 @@ use klamm_base::error::StorageError;
 
 impl LogManager {
     /// Returns the logs that are damaged or still excluded from the ISR, without strays.
-    #[doc(hidden)]
     pub fn damaged_logs(&self) -> Vec<Arc<Partition>> {
         let listed = &self.shared().damaged_logs.logs;
         let keys = listed.lock().clone();
@@ -36,7 +35,6 @@ impl LogManager {
     }
 
     /// Waits until the damage of any log has changed. Only one task may wait.
-    #[doc(hidden)]
     pub async fn damage_changed(&self) {
         self.shared().damaged_logs.changed.notified().await;
     }

@@ -114,7 +114,6 @@ impl LogManager {
     ///
     /// # Errors
     /// When the store cannot be written. The deletions are kept for the next call.
-    #[doc(hidden)]
     pub fn retry_deletions(&self) -> Result<(), StorageError> {
         if let Some(failure) = self.store().failure() {
             return Err(failure);

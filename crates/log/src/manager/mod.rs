@@ -31,7 +31,7 @@ use super::role::IsrChanges;
 use super::state::{PartitionState, encode_name};
 use super::tail::TailCache;
 use deletion::LogDeletion;
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs, VirtualClock};
+use klamm_base::clock::{MonotonicMs, VirtualClock};
 use klamm_base::error::StorageError;
 use klamm_base::types::{Offset, PartitionId, TimestampMs};
 use klamm_config::TopicConfig;
@@ -215,7 +215,7 @@ impl LogManager {
 
             let name_key = StoreKey::Partition { topic_id, partition: index };
             let log = if let Some(stray) = self.stored_log(topic_id, index) {
-                klamm_base::info!(partition = stray.name(), "stray log is assigned again");
+                tracing::info!(partition = stray.name(), "stray log is assigned again");
                 ops.put(&name_key, encode_name(stray.id(), topic));
                 // Retention must not see it with the default configuration.
                 stray.set_config(&config);
@@ -352,7 +352,7 @@ impl LogManager {
             }
 
             tokio::select! {
-                () = clock.sleep_to(at_ms) => {}
+                () = clock.sleep_until(at_ms) => {}
                 () = self.shared.sync_sooner.notified() => {}
             }
         }

@@ -16,7 +16,6 @@ impl LogManager {
     }
 
     /// Sets `klamm.retention.hold.topics`.
-    #[doc(hidden)]
     pub fn set_held_topics(&self, topics: HashSet<String>) {
         *self.shared().preservation.held_topics.lock() = topics;
     }
@@ -40,9 +39,9 @@ impl LogManager {
             if created_ms > until_ms {
                 *committed += usize::from(name.ends_with(COMMITTED_SUFFIX));
             } else if let Err(error) = fs::remove_dir_all(entry.path()) {
-                klamm_base::warn!(name, %error, "cannot remove expired copy of truncated records");
+                tracing::warn!(name, %error, "cannot remove expired copy of truncated records");
             } else {
-                klamm_base::info!(name, "removed expired copy of truncated records");
+                tracing::info!(name, "removed expired copy of truncated records");
             }
         }
     }

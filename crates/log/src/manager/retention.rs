@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::LogManager;
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs, VirtualClock};
+use klamm_base::clock::{MonotonicMs, VirtualClock};
 use klamm_base::types::TimestampMs;
 
 /// Smallest forward jump of the clock that delays retention.
@@ -31,7 +31,7 @@ impl RetentionClock {
             return self.wall_ms;
         }
 
-        klamm_base::warn!(jump_ms, "clock jumped forward, retention ignores the jump for one interval");
+        tracing::warn!(jump_ms, "clock jumped forward, retention ignores the jump for one interval");
         self.wall_ms - jump_ms
     }
 }
@@ -45,7 +45,7 @@ impl LogManager {
     async fn run_retention_checks(self: &Arc<Self>, initial_delay_ms: i64, interval_ms: i64) {
         let clock = self.shared.clock.clone();
         let mut retention_clock = RetentionClock::new(&clock);
-        clock.sleep_until_round(clock.raw_monotonic_ms().saturating_add(initial_delay_ms)).await;
+        clock.sleep_until_round(clock.monotonic_ms() + initial_delay_ms).await;
 
         loop {
             let logs = Arc::clone(self);
@@ -57,10 +57,10 @@ impl LogManager {
                 let _ = logs.retry_deletions();
             });
             if let Err(error) = round.await {
-                klamm_base::error!(%error, "retention task panicked");
+                tracing::error!(%error, "retention task panicked");
             }
 
-            clock.sleep_until_round(clock.raw_monotonic_ms().saturating_add(interval_ms)).await;
+            clock.sleep_until_round(clock.monotonic_ms() + interval_ms).await;
         }
     }
 
@@ -75,7 +75,7 @@ impl LogManager {
         let clock = self.shared.clock.clone();
         let mut retention_clock = RetentionClock::new(&clock);
         loop {
-            clock.sleep_until_round(clock.raw_monotonic_ms().saturating_add(interval_ms)).await;
+            clock.sleep_until_round(clock.monotonic_ms() + interval_ms).await;
             self.expire_producers(retention_clock.now_ms(&clock));
         }
     }

@@ -42,7 +42,7 @@ impl LogManager {
         for log in self.take_out_of_service(topic_id, partitions) {
             log.offline();
             let offsets = log.offsets();
-            klamm_base::warn!(
+            tracing::warn!(
                 partition = log.name(),
                 topic_id = %kafka_id(topic_id),
                 offsets = ?(offsets.log_start..offsets.log_end),

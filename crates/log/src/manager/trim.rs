@@ -15,7 +15,7 @@ impl LogManager {
                 let trimming =
                     tokio::task::spawn_blocking(move || log.catch_up_trimming(&mut log.inner.lock()));
                 if let Err(error) = trimming.await {
-                    klamm_base::error!(%error, "trimming task panicked");
+                    tracing::error!(%error, "trimming task panicked");
                 }
             }
 

@@ -15,7 +15,7 @@ impl Partition {
     /// Makes this node the leader, or updates its assignment. Returns false, and changes nothing, if a later
     /// assignment is known.
     pub fn lead(&self, assignment: LeaderAssignment) -> bool {
-        let now_ms = self.shared.clock.real_clock().raw_monotonic_ms();
+        let now_ms = self.shared.clock.real_clock().monotonic_ms().get();
         let mut inner = self.inner.lock();
         if inner.is_deleted || assignment.partition_epoch < inner.role.partition_epoch() {
             return false;

@@ -51,7 +51,7 @@ pub struct LogContext {
 impl LogContext {
     /// Requests a sync of everything that is queued, within this time.
     pub(super) fn sync_within(&self, flush_ms: i64) {
-        let at_ms = self.clock.real_clock().raw_monotonic_ms().saturating_add(flush_ms);
+        let at_ms = self.clock.real_clock().monotonic_ms().get().saturating_add(flush_ms);
         // The plain load spares most appends a write to the shared value.
         if at_ms >= self.sync_at_ms.load(Ordering::Relaxed) {
             return;

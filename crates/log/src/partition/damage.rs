@@ -12,13 +12,11 @@ use klamm_storage::{Durability, WriteBatch};
 
 impl Partition {
     /// Returns what is wrong with the log.
-    #[doc(hidden)]
     pub fn damage(&self) -> LogDamage {
         self.inner.lock().repair.damage.clone()
     }
 
     /// Waits until the log has a corrupt range.
-    #[doc(hidden)]
     pub async fn until_damaged(&self) {
         loop {
             let found = self.shared.damaged_logs.corruption_found.notified();
@@ -30,13 +28,11 @@ impl Partition {
     }
 
     /// True if the replica is to stay out of the ISR, and fetch nothing, until it is repaired.
-    #[doc(hidden)]
     pub fn is_excluded_from_isr(&self) -> bool {
         self.inner.lock().repair.is_excluded_from_isr
     }
 
     /// Sets whether the replica stays out of the ISR. Returns true if that is a change.
-    #[doc(hidden)]
     pub fn set_excluded_from_isr(&self, is_excluded: bool) -> bool {
         let mut inner = self.inner.lock();
         let was_excluded = std::mem::replace(&mut inner.repair.is_excluded_from_isr, is_excluded);
@@ -44,7 +40,6 @@ impl Partition {
     }
 
     /// Sets whether the log is stale, and queues the write of that. A stale log accepts no records of a leader.
-    #[doc(hidden)]
     pub fn set_stale(&self, is_stale: bool) {
         self.change_stale(&mut self.inner.lock(), is_stale);
     }
@@ -89,7 +84,7 @@ impl Partition {
         } else {
             "they are repaired if another replica has them, and nothing is deleted otherwise"
         };
-        klamm_base::error!(partition, offsets, cause, effect, "records are damaged");
+        tracing::error!(partition, offsets, cause, effect, "records are damaged");
     }
 
     /// After a failed write, tells whether the stored log with this name is this one. Undoes a replacement that the

@@ -50,12 +50,6 @@ impl Partition {
         };
         shift_timestamps(batch, reading)
     }
-
-    #[doc(hidden)]
-    #[deprecated = "renamed to `with_shifted_timestamps`"]
-    pub fn dated(&self, batch: Bytes) -> Bytes {
-        self.with_shifted_timestamps(batch)
-    }
 }
 
 impl ClockReading {

@@ -49,7 +49,6 @@ impl Partition {
     }
 
     /// Like [`Self::append_as_follower`], with what the leader has sent about the compacted part of its log.
-    #[doc(hidden)]
     pub fn append_fetched(
         self: &Arc<Self>,
         response: &LeaderResponse,

@@ -8,13 +8,11 @@ use klamm_storage::{Durability, WriteBatch};
 
 impl Partition {
     /// Offset up to which the log has been compacted.
-    #[doc(hidden)]
     pub fn cleaned_to(&self) -> Option<Offset> {
         self.inner.lock().cleaned_to
     }
 
     /// Describes a read from an offset on, if that is in the compacted part. `end` finds the offset after the batches.
-    #[doc(hidden)]
     pub fn compacted(&self, offset: Offset, end: impl FnOnce() -> Option<Offset>) -> Option<CompactionInfo> {
         let gaps = self.inner.lock().known_gaps();
         if offset >= gaps.replaced_to {
@@ -28,7 +26,6 @@ impl Partition {
     }
 
     /// True if the leader has removed tombstones that this log has not fetched, after it sent some of its records.
-    #[doc(hidden)]
     pub fn misses_tombstones(&self, leader: &CompactionInfo) -> bool {
         if leader.gaps.purged_to == 0 {
             return false;
@@ -71,7 +68,7 @@ impl Partition {
     pub(crate) fn limit_gaps_on_election(&self, inner: &mut PartitionInner) {
         if inner.log_end < inner.gaps.replaced_to {
             let effect = "it lacks the keys that were written again later; to serve their older values, move the leadership to a replica that has them";
-            klamm_base::error!(partition = self.name(), effect, "elected with part of a compacted log");
+            tracing::error!(partition = self.name(), effect, "elected with part of a compacted log");
         }
         self.store_gaps(inner.gaps.below(inner.log_end), inner);
     }
@@ -80,12 +77,7 @@ impl Partition {
     pub(crate) fn mark_stale_if_diverging(&self, inner: &mut PartitionInner, offset: Offset) {
         if inner.log_start < offset && offset < inner.known_gaps().replaced_to {
             let effect = "it is copied again before it rejoins the ISR";
-            klamm_base::warn!(
-                partition = self.name(),
-                offset,
-                effect,
-                "replica diverges in its compacted part"
-            );
+            tracing::warn!(partition = self.name(), offset, effect, "replica diverges in its compacted part");
             self.change_stale(inner, true);
         }
     }

@@ -49,7 +49,6 @@ impl Partition {
     }
 
     /// Like [`Self::find_in_place`], with a limit for the first batch too.
-    #[doc(hidden)]
     pub fn find_in_place_within(
         &self,
         offset: Offset,

@@ -205,7 +205,7 @@ impl Partition {
     /// Returns the context for decisions of the leader.
     pub(crate) fn leader_context<'a>(&self, brokers: &'a RegisteredBrokers) -> LeaderContext<'a> {
         LeaderContext {
-            now_ms: self.shared.clock.real_clock().raw_monotonic_ms(),
+            now_ms: self.shared.clock.real_clock().monotonic_ms().get(),
             lag_time_max_ms: self.shared.lag_time_max_ms,
             min_insync_replicas: self.config.load().log.min_insync_replicas,
             brokers,

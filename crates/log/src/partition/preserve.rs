@@ -61,7 +61,7 @@ impl Partition {
                      {error}. Free disk space, or give them up with klamm.log.preserve.ms=0"
                 )));
             }
-            Err(error) => klamm_base::warn!(partition, %error, "cannot preserve uncommitted records"),
+            Err(error) => tracing::warn!(partition, %error, "cannot preserve uncommitted records"),
         }
 
         self.inner.lock().preserved = Some(range);
@@ -76,9 +76,9 @@ impl Partition {
         });
 
         if to < high_watermark {
-            klamm_base::error!(partition, to, high_watermark, read_with, "truncating committed records");
+            tracing::error!(partition, to, high_watermark, read_with, "truncating committed records");
         } else {
-            klamm_base::warn!(partition, to, read_with, "truncating records above the high watermark");
+            tracing::warn!(partition, to, read_with, "truncating records above the high watermark");
         }
     }
 

@@ -38,7 +38,6 @@ impl Partition {
     }
 
     /// Like [`Self::read`], with a limit for the first batch too. A large batch that does not fit is not loaded.
-    #[doc(hidden)]
     pub fn read_within(
         &self,
         offset: Offset,
@@ -64,7 +63,6 @@ impl Partition {
     }
 
     /// Like [`Self::read_memory`], with a limit for the first batch too.
-    #[doc(hidden)]
     pub fn read_memory_within(
         &self,
         offset: Offset,
@@ -289,7 +287,7 @@ impl Partition {
                 Err(_) if !progress.pieces.is_empty() => break,
                 Err(error) => {
                     let offset = progress.offset;
-                    klamm_base::error!(partition = self.name(), offset, %error, "cannot read records");
+                    tracing::error!(partition = self.name(), offset, %error, "cannot read records");
                     return Err(error.into());
                 }
             }

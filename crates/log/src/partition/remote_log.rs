@@ -19,11 +19,6 @@ pub trait RemoteLog: Send + Sync {
     /// False while the broker replays metadata at its start, in which a topic may be disabled that is tiered again now.
     fn is_running(&self) -> bool;
 
-    #[deprecated = "never called: an append carries its `Source`"]
-    fn is_publishing(&self) -> bool {
-        false
-    }
-
     /// Fills `read` with batches as [`Partition::read`] does, without blocking. If they have to be downloaded, it stays
     /// empty, and [`Partition::notify_readers`] follows.
     ///
@@ -39,7 +34,6 @@ pub trait RemoteLog: Send + Sync {
     ) -> Result<(), ApiError>;
 
     /// Like [`Self::read`], for a caller that may discard a result above `kept_bytes` and ask for it again.
-    #[doc(hidden)]
     fn read_tentatively(
         self: Arc<Self>,
         log: &Partition,

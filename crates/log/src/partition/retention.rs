@@ -161,7 +161,6 @@ impl Partition {
     }
 
     /// True if retention must delete nothing.
-    #[doc(hidden)]
     pub fn is_held(&self) -> bool {
         if self.log_config().is_restoring {
             return true;

@@ -15,7 +15,6 @@ use crate::removal::RemovalReason;
 use crate::state::Segment;
 use crate::types::{FoundOffset, LogOffsets, LogRead, OffsetQuery, ReadUpTo};
 use crate::watch::PartitionWatch;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::{ApiError, ErrorCode, StorageError};
 use klamm_base::types::{LeaderEpoch, Offset, TimestampMs};
 use klamm_storage::{Durability, WriteBatch};

@@ -33,7 +33,7 @@ impl Partition {
         match self.trim_extents(inner, ops) {
             Ok(()) => inner.trimmed_to = start,
             Err(error) => {
-                klamm_base::error!(partition = self.name(), %error, "cannot free the space of deleted records yet");
+                tracing::error!(partition = self.name(), %error, "cannot free the space of deleted records yet");
             }
         }
 

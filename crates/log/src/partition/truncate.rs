@@ -273,7 +273,7 @@ impl Partition {
         inner.gaps = CompactionGaps::default();
         self.tail.clear();
 
-        klamm_base::info!(partition = self.name(), offset, "log restarted");
+        tracing::info!(partition = self.name(), offset, "log restarted");
         ops
     }
 

@@ -7,7 +7,6 @@ use tokio::task::spawn_blocking;
 
 use crate::manager::LogManager;
 use crate::partition::Partition;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::{Offset, PartitionId};
 use klamm_storage::{Durability, WriteBatch, WritePurpose};
 
@@ -72,7 +71,6 @@ impl ScrubQueue {
 impl LogManager {
     /// Records the corrupt ranges that reads meet, and verifies all records with a pause of `interval_ms` between the
     /// passes, unless that is 0. Never returns; drop the future to stop it.
-    #[doc(hidden)]
     pub async fn run_scrub(self: Arc<Self>, interval_ms: i64) {
         let failed_reads = async {
             loop {
@@ -87,7 +85,7 @@ impl LogManager {
         while pause_ms > 0 {
             self.clock().real_clock().sleep_for(pause_ms).await;
             if let Err(error) = self.scrub().await {
-                klamm_base::error!(%error, "scrub task panicked");
+                tracing::error!(%error, "scrub task panicked");
             }
             pause_ms = interval_ms;
         }
@@ -114,7 +112,7 @@ impl LogManager {
         });
 
         if let Err(error) = examined.await {
-            klamm_base::error!(%error, "scrub task panicked");
+            tracing::error!(%error, "scrub task panicked");
         }
     }
 

@@ -97,7 +97,6 @@ impl DamageScan {
 impl Partition {
     /// Verifies extents from an offset on, for as long as `should_continue` accepts the next offset, and records the
     /// corrupt ranges. Returns that offset; `None` at the end of the log. Blocks.
-    #[doc(hidden)]
     pub fn verify(
         &self,
         from: Offset,
@@ -154,7 +153,6 @@ impl Partition {
     }
 
     /// Forgets the corrupt ranges that were filled or deleted, or that the disk can read again. Blocks.
-    #[doc(hidden)]
     pub fn review_corrupt_ranges(&self) -> Result<(), StorageError> {
         for range in self.damage().corrupt_ranges {
             let scan = DamageScan::of(self)?;

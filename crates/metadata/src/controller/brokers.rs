@@ -9,7 +9,7 @@ use super::partition_change::DIRECTORIES;
 use super::{ControllerDecision, DecisionContext, elections};
 use crate::command::{BrokerHeartbeatCommand, BrokerHeartbeatReply, BrokerRegistrationCommand};
 use crate::image::{AdvertisedEndpoint, BrokerImage, MetadataImage};
-use klamm_base::error::{ApiError, CONTROLLER_ID_NOT_REGISTERED, ErrorCode};
+use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::NodeId;
 use klamm_records::features::{FeatureRange, METADATA_VERSION};
 use klamm_records::metadata_record::{
@@ -483,7 +483,7 @@ pub fn unregister_controller(
     }
     if !context.image.controllers.contains_key(&id) {
         return refuse(
-            CONTROLLER_ID_NOT_REGISTERED,
+            ErrorCode::ControllerIdNotRegistered,
             format!("Controller ID {id} is not currently registered."),
         );
     }

@@ -46,7 +46,7 @@ pub mod topics;
 
 use std::sync::Arc;
 
-use rand::RngCore;
+use rand::Rng;
 
 pub use periodic::{ControllerSoftState, next_deadline_ms, tick};
 
@@ -82,7 +82,7 @@ pub struct DecisionContext<'a> {
     /// Settings of the controller.
     pub settings: &'a ControllerSettings,
     /// Source of random numbers.
-    pub random: &'a mut dyn RngCore,
+    pub random: &'a mut dyn Rng,
     /// Time on the monotonic clock, in milliseconds.
     pub now_ms: i64,
     /// State that is not in the log.

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rand::{Rng as _, RngCore, seq::SliceRandom as _};
+use rand::{Rng, RngExt as _, seq::SliceRandom as _};
 
 use crate::image::MetadataImage;
 use klamm_base::types::NodeId;
@@ -20,7 +20,7 @@ pub fn place(
     image: &MetadataImage,
     partitions: usize,
     replicas: usize,
-    random: &mut dyn RngCore,
+    random: &mut dyn Rng,
 ) -> Result<Vec<Vec<NodeId>>, String> {
     let mut racks = StripedPlacer::new(image, random);
     if replicas == 0 {
@@ -44,7 +44,7 @@ pub(super) fn place_on_stopping_too(
     image: &MetadataImage,
     partitions: usize,
     replicas: usize,
-    random: &mut dyn RngCore,
+    random: &mut dyn Rng,
 ) -> Result<Vec<Vec<NodeId>>, String> {
     let (usable, stopping): (Vec<_>, Vec<_>) = image
         .brokers
@@ -69,7 +69,7 @@ struct BrokerRoundRobin {
 }
 
 impl BrokerRoundRobin {
-    fn start(&mut self, random: &mut dyn RngCore) {
+    fn start(&mut self, random: &mut dyn Rng) {
         if !self.brokers.is_empty() {
             self.offset = random.random_range(0..self.brokers.len());
         }
@@ -115,7 +115,7 @@ struct StripedPlacer {
 }
 
 impl StripedPlacer {
-    fn new(image: &MetadataImage, random: &mut dyn RngCore) -> Self {
+    fn new(image: &MetadataImage, random: &mut dyn Rng) -> Self {
         let mut racks: BTreeMap<Option<Arc<str>>, RackBrokers> = BTreeMap::new();
         let mut total = 0;
         let mut unfenced = 0;
@@ -143,7 +143,7 @@ impl StripedPlacer {
     }
 
     /// Chooses the replicas of the next partition. There are enough brokers, and at least one is unfenced.
-    fn place(&mut self, replicas: usize, random: &mut dyn RngCore) -> Vec<NodeId> {
+    fn place(&mut self, replicas: usize, random: &mut dyn Rng) -> Vec<NodeId> {
         // All brokers were leaders by now. Shuffles them, so that the same sets of replicas are not repeated.
         if self.round == self.unfenced && self.unfenced > 1 {
             self.shuffle(random);
@@ -181,7 +181,7 @@ impl StripedPlacer {
         chosen
     }
 
-    fn shuffle(&mut self, random: &mut dyn RngCore) {
+    fn shuffle(&mut self, random: &mut dyn Rng) {
         self.racks.shuffle(random);
         for rack in &mut self.racks {
             rack.unfenced.brokers.shuffle(random);

@@ -176,7 +176,7 @@ pub fn spread_replicas(image: &MetadataImage, config: &BrokerConfig) -> Option<u
         value_of(ConfigResource::broker(config.node_id)).or_else(|| value_of(ConfigResource::cluster()));
     let is_enabled = match stored {
         Some(text) => text.trim().eq_ignore_ascii_case("true"),
-        None => config.is_enabled(AUTO_REPLICATION),
+        None => config.klamm_replication_auto,
     };
     if !is_enabled || config.layers.get(DEFAULT_REPLICATION).is_some() {
         return None;

@@ -1,11 +1,12 @@
 //! Logs the changes of the metadata that administrators and clients have made.
 
 use crate::image::{ConfigValues, MetadataDelta, MetadataImage, ResourceType};
+use klamm_base::info_if;
 use klamm_base::types::{is_internal_topic, kafka_id};
-use klamm_base::{info, info_if};
 use klamm_config::broker::declared_key;
 use klamm_config::dynamic::is_state;
 use klamm_config::key::ConfigKey;
+use tracing::info;
 
 pub(super) fn log(old: &MetadataImage, new: &MetadataImage, delta: &MetadataDelta) {
     for topic in delta.created(old, new) {

@@ -20,9 +20,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use klamm_base::{error, info};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
+use tracing::{error, info};
 
 use super::controller::ControllerSettings;
 use super::handle::MetadataContext;
@@ -31,7 +31,7 @@ use super::loader::MetadataLoader;
 use super::publisher::{LogPublisher, broker_config};
 use super::status::count;
 use super::unclean_elections;
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::error::StorageError;
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TimestampMs};
 use klamm_client::{ActiveController, Address};
@@ -133,7 +133,7 @@ impl MetadataFollowerTask {
                 Ok(()) = self.leadership.changed() => self.publish_controller(),
                 Ok(()) = self.startup_offset.changed() => {}
                 () = self.snapshots.changed() => {}
-                () = self.clock.sleep_to(retry_ms.unwrap_or(MonotonicMs::MAX)), if retry_ms.is_some() => {
+                () = self.clock.sleep_until(retry_ms.unwrap_or(MonotonicMs::MAX)), if retry_ms.is_some() => {
                     publishing = self.reconcile();
                 }
             }

@@ -10,10 +10,10 @@ use super::RETRY_MS;
 use crate::handle::MetadataContext;
 use crate::image::MetadataImage;
 use crate::snapshot::{self, SnapshotSchedule};
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::types::{Offset, TimestampMs};
-use klamm_base::{error, info};
 use klamm_quorum::{QuorumHandle, SnapshotId};
+use tracing::{error, info};
 
 /// Image at which a snapshot can end: that of whole batches, without an open transaction.
 #[derive(Clone)]
@@ -66,7 +66,7 @@ impl MetadataSnapshotWriter {
             let is_still_damaged = self.damage_end.borrow().is_some();
             self.retry_at_ms = is_still_damaged.then(|| self.clock.monotonic_ms() + RETRY_MS);
         } else if let Some(at_ms) = self.retry_at_ms {
-            self.clock.sleep_to(at_ms).await;
+            self.clock.sleep_until(at_ms).await;
             self.retry_at_ms = None;
         } else {
             // The sender lives as long as the quorum.

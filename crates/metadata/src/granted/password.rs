@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
-use rand::{Rng as _, RngCore};
+use rand::{Rng, RngExt as _};
 use serde::{Deserialize, Serialize};
 
 use super::claims::GrantClaims;
@@ -102,7 +102,7 @@ pub fn hash_passwords(
     image: &MetadataImage,
     node: NodeId,
     users: &[(String, impl OptionsPassword)],
-    random: &mut dyn RngCore,
+    random: &mut dyn Rng,
 ) -> BTreeMap<String, HashedPassword> {
     let claims = GrantClaims::of(image);
     let mut hashed = BTreeMap::new();
@@ -115,7 +115,7 @@ pub fn hash_passwords(
 }
 
 /// Nodes share a salt where they can, so that a start hashes a password only once for each mechanism.
-pub(super) fn salt_for(history: &UserHistory, node: NodeId, random: &mut dyn RngCore) -> Vec<u8> {
+pub(super) fn salt_for(history: &UserHistory, node: NodeId, random: &mut dyn Rng) -> Vec<u8> {
     match history.given.get(&node).or_else(|| history.given.values().next()) {
         Some(verifier) => verifier.salt.clone(),
         None => random.random::<[u8; 16]>().to_vec(),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rand::RngCore;
+use rand::Rng;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -64,7 +64,7 @@ impl GrantPlan {
     pub fn new(
         image: &MetadataImage,
         declaration: &GrantDeclaration,
-        random: &mut dyn RngCore,
+        random: &mut dyn Rng,
     ) -> Result<Self, ApiError> {
         let mut plan = Self { node: declaration.node, ..Self::default() };
         let mut claims = GrantClaims::of(image);
@@ -139,7 +139,7 @@ impl GrantPlan {
     }
 
     /// Returns all changes as the records of one batch.
-    pub(super) fn records(&self, mut random: &mut dyn RngCore) -> Vec<Record> {
+    pub(super) fn records(&self, mut random: &mut dyn Rng) -> Vec<Record> {
         let mut keys = self.keys_before.clone();
         keys.extend(self.keys_after.clone());
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rand::RngCore;
+use rand::Rng;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -41,7 +41,7 @@ pub(super) fn plan(
     image: &MetadataImage,
     claims: &GrantClaims,
     declaration: &GrantDeclaration,
-    random: &mut dyn RngCore,
+    random: &mut dyn Rng,
     plan: &mut GrantPlan,
 ) -> Result<BTreeSet<ClaimedItem>, ApiError> {
     let node = declaration.node;

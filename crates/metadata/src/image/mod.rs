@@ -208,7 +208,6 @@ impl MetadataImage {
     }
 
     /// Time at which a backup was first attempted.
-    #[doc(hidden)]
     pub fn first_backup_attempt_ms(&self) -> Option<i64> {
         self.config(&ConfigResource::cluster())?
             .get(klamm_config::dynamic::FIRST_BACKUP_ATTEMPT)?
@@ -217,7 +216,6 @@ impl MetadataImage {
     }
 
     /// True if `klamm backup` has ever run.
-    #[doc(hidden)]
     pub fn has_backups(&self) -> bool {
         self.last_backup_ms().or(self.first_backup_attempt_ms()).is_some()
     }

@@ -135,7 +135,6 @@ impl BrokerImage {
     }
 
     /// True if the broker has registered directories, and none of these.
-    #[doc(hidden)]
     pub fn has_other_disk(&self, directories: &[Uuid]) -> bool {
         !self.log_dirs.is_empty() && !self.log_dirs.iter().any(|directory| directories.contains(directory))
     }

@@ -45,7 +45,6 @@ pub struct PartitionImage {
 
 impl PartitionImage {
     /// True if a replica is known to be in a directory that is none of these.
-    #[doc(hidden)]
     pub fn is_outside(&self, id: NodeId, directories: &[Uuid]) -> bool {
         self.directory(id).is_some_and(|directory| {
             !directories.contains(&directory)

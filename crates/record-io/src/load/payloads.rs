@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, RngCore as _};
+use rand::{Rng as _, RngExt as _};
 
 /// Keys of the records: numbers below a bound, as text.
 #[derive(Clone, Copy, Debug)]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use klamm_base::process::local_path;
-use klamm_config::remote::{AIVEN, PLUGIN, URL};
+use klamm_config::remote::AIVEN;
 use klamm_config::{BrokerConfig, ConfigError};
 
 pub(super) const INSTANCE_CREDENTIALS: &str = "klamm.remote.instance.credentials";
@@ -87,19 +87,19 @@ impl BucketLocation {
         }
         config.check_tiered_storage()?;
         let mut keys = config.remote_storage_keys();
-        let mut location = match (config.text(URL), config.text(PLUGIN)) {
+        let mut location = match (config.remote_url(), config.remote_plugin()) {
             (Some(url), _) => Self::parse(url)?,
             (None, Some(AIVEN)) => Self::of_aiven(&mut keys)?,
             (None, _) => Self { layout: ObjectLayout::Files, ..Self::at(directory(&mut keys, "dir")?, "")? },
         };
         if let Some(Err(problem)) = location.directory().map(|path| local_path::check(NO_URL, path)) {
-            klamm_base::warn!(
+            tracing::warn!(
                 problem,
                 "tiered storage is on the local disk: copy the directory to the bucket and correct the URL, or begin the path with ./"
             );
         }
         location.unused = keys.into_keys().map(str::to_owned).collect();
-        Ok(Some(location.with_instance_credentials(config.is_enabled(INSTANCE_CREDENTIALS))))
+        Ok(Some(location.with_instance_credentials(config.klamm_remote_instance_credentials)))
     }
 
     /// Reads `s3://BUCKET/PREFIX`, `az://…`, `gs://…` or the path of a directory.

@@ -28,7 +28,7 @@ use uuid::Uuid;
 
 use super::{RemoteError, snapshot};
 use cloud::Clients;
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::process::private;
 use klamm_base::types::{TimestampMs, kafka_id};
 use klamm_config::ConfigError;

@@ -140,7 +140,6 @@ impl Bucket {
     ///
     /// # Errors
     /// The segment is damaged, a request fails, or `progress` does.
-    #[doc(hidden)]
     pub async fn verify<E: From<RemoteError>>(
         &self,
         segment: &RemoteSegment,
@@ -299,7 +298,7 @@ impl Bucket {
         _: RemovalPermit,
     ) -> Result<(), RemoteError> {
         if let Some(key) = self.locate(segment).await?.strip_prefix('/') {
-            klamm_base::warn!(
+            tracing::warn!(
                 key,
                 "the objects of a deleted segment are under another prefix: delete them yourself"
             );
@@ -571,7 +570,7 @@ impl<'a> Upload<'a> {
         if let Some(multipart) = &mut self.multipart
             && let Err(error) = self.bucket.timed(multipart.abort()).await
         {
-            klamm_base::debug!(object = self.name, %error, "cannot abort a multipart upload");
+            tracing::debug!(object = self.name, %error, "cannot abort a multipart upload");
         }
     }
 }

@@ -11,7 +11,6 @@ use crate::metrics::Counter;
 use crate::segment::RemoteSegment;
 use crate::tier::{Tier, key_of};
 use crate::view::SegmentView;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::{LeaderEpoch, Offset, TimestampMs};
 use klamm_log::{AbortedTransaction, FoundOffset, LogOffsets, Partition, record_at_least};
 use klamm_protocol::batch::{BatchView, HEADER_BYTES, stated_length};
@@ -130,7 +129,7 @@ impl<'a> RemoteLogReader<'a> {
         while position < segment.bytes {
             let end = segment.bytes.min(position + length);
             let data = tier.bucket.read_segment(segment, position..end).await?;
-            tier.fetch_quota.record(data.len() as u64, tier.clock().raw_monotonic_ms());
+            tier.fetch_quota.record(data.len() as u64, tier.clock().monotonic_ms().get());
             tier.metrics.count(self.log.topic(), Counter::FetchBytes, data.len() as u64);
 
             let mut first = None;

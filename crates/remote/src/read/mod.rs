@@ -16,7 +16,6 @@ use tokio_util::sync::CancellationToken;
 use super::RemoteStorage;
 use super::metrics::Counter;
 use super::tier::key_of;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::ApiError;
 use klamm_base::types::Offset;
 use klamm_log::{LogRead, Partition};
@@ -100,11 +99,11 @@ impl RemoteStorage {
                     ""
                 };
                 let error = cause.as_ref().unwrap_or(error);
-                klamm_base::warn!(partition = log.name(), offset = download.offset, %error, "cannot read from tiered storage{fix}");
+                tracing::warn!(partition = log.name(), offset = download.offset, %error, "cannot read from tiered storage{fix}");
             }
             // The next round may find the segment.
             self.wake.notify_one();
-            self.host.clock.sleep_to(began_ms + FAILURE_MS).await;
+            self.host.clock.sleep_until(began_ms + FAILURE_MS).await;
         }
 
         self.windows.lock().finish(download.number, window.map_err(ApiError::from));

@@ -1,7 +1,7 @@
 //! Shows in the bucket that the cluster is running, so that no restore takes the bucket away from it.
 
 use bytes::Bytes;
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::MonotonicMs;
 
 use super::HEARTBEAT;
 use crate::tier::Tier;
@@ -58,16 +58,16 @@ impl RemoteStorage {
             loop {
                 let began_ms = self.await_journal().await;
                 pulse.beat(&self.tier, interval_ms).await;
-                self.host.clock.sleep_to(began_ms + (interval_ms / LOOKS).max(1)).await;
+                self.host.clock.sleep_until(began_ms + (interval_ms / LOOKS).max(1)).await;
             }
         };
         let renewing = async {
             loop {
                 let began_ms = self.await_journal().await;
                 if let Err(error) = Box::pin(self.tier.renew(self.host.clock.now_ms())).await {
-                    klamm_base::debug!(%error, "cannot renew the claim of tiered storage");
+                    tracing::debug!(%error, "cannot renew the claim of tiered storage");
                 }
-                self.host.clock.sleep_to(began_ms + interval_ms).await;
+                self.host.clock.sleep_until(began_ms + interval_ms).await;
             }
         };
         tokio::join!(beating, renewing);

@@ -7,7 +7,7 @@ use uuid::Uuid;
 use super::SCHEMAS;
 use crate::RemoteError;
 use crate::bucket::Bucket;
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::types::Offset;
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::{Failure, only};

@@ -12,7 +12,7 @@ use super::epochs::{self, EpochWalk};
 use super::{BucketSnapshot, ByPartition, CLUSTER, Commit, HEARTBEAT_MS, SnapshotBrokerState};
 use crate::journal::SegmentJournal as _;
 use crate::{RemoteError, RemoteStorage, TOPIC};
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::MonotonicMs;
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, LeaderEpoch, NodeId, TimestampMs, TopicPartition, kafka_id};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
@@ -64,16 +64,15 @@ impl Standby {
 impl RemoteStorage {
     /// Writes snapshots from when a topic is tiered. Never returns.
     pub(crate) async fn keep_snapshot(&self) {
-        let interval_ms = self.host.metadata.broker_config().number("klamm.remote.snapshot.interval.ms");
-        match interval_ms {
-            Some(interval_ms @ 1..) => {
-                tokio::join!(
-                    self.write_snapshots(interval_ms),
-                    self.write_heartbeats(interval_ms.min(HEARTBEAT_MS))
-                );
-            }
+        let interval_ms = self.host.metadata.broker_config().klamm_remote_snapshot_interval_ms;
+        if interval_ms > 0 {
+            tokio::join!(
+                self.write_snapshots(interval_ms),
+                self.write_heartbeats(interval_ms.min(HEARTBEAT_MS))
+            );
+        } else {
             // The bucket may have an earlier snapshot.
-            Some(_) | None => self.write_heartbeats(HEARTBEAT_MS).await,
+            self.write_heartbeats(HEARTBEAT_MS).await;
         }
     }
 
@@ -115,14 +114,14 @@ impl RemoteStorage {
             if let Err(error) = &written
                 && self.tier.metrics.should_log("snapshot", began_ms)
             {
-                klamm_base::warn!(%error, "cannot save the snapshot of the cluster to tiered storage");
+                tracing::warn!(%error, "cannot save the snapshot of the cluster to tiered storage");
             }
 
             let has_failed = written.is_err();
             let previous_ms = self.snapshots.lock().written_ms;
             *self.snapshots.lock() = SnapshotStatus { written_ms: written.ok().or(previous_ms), has_failed };
             let pause_ms = if has_failed { interval_ms.min(RETRY_MS) } else { interval_ms };
-            clock.sleep_to(began_ms + pause_ms).await;
+            clock.sleep_until(began_ms + pause_ms).await;
         }
     }
 

@@ -53,7 +53,6 @@ pub struct PendingKdcRequest {
 
 impl Ticket {
     /// Limits the encryption types that [`Self::ask`] requests.
-    #[doc(hidden)]
     #[must_use]
     pub fn requesting(self, encryptions: Vec<Encryption>) -> Self {
         Self { encryptions, ..self }

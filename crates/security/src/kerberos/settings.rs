@@ -95,7 +95,6 @@ impl Realms {
     }
 
     /// Encryption types to request for service tickets, in order. All, if the file names only broken ones.
-    #[doc(hidden)]
     #[must_use]
     pub fn encryptions(&self) -> Vec<Encryption> {
         let list = self.tgs_encryptions.as_deref().or(self.permitted_encryptions.as_deref());

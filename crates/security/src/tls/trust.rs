@@ -75,7 +75,7 @@ impl Trust {
             }
             // These variables replace the public CAs, so a typo in them must not bring those back.
             if ["SSL_CERT_FILE", "SSL_CERT_DIR"].iter().any(|name| std::env::var_os(name).is_some()) {
-                klamm_base::error!(errors = ?found.errors, "no certificate in SSL_CERT_FILE or SSL_CERT_DIR, no server is trusted");
+                tracing::error!(errors = ?found.errors, "no certificate in SSL_CERT_FILE or SSL_CERT_DIR, no server is trusted");
                 return trust;
             }
             Trust::bundled()

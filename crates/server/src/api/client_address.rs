@@ -133,7 +133,7 @@ impl ContainerNetwork {
         };
 
         if !self.is_logged.swap(true, Ordering::Relaxed) {
-            klamm_base::info!(%peer, host, port, option, "client from outside the container");
+            tracing::info!(%peer, host, port, option, "client from outside the container");
         }
         (host, port)
     }

@@ -80,7 +80,7 @@ fn fall_back(error: &ApiError, api: i16) -> Result<(), Disconnect> {
     if error.code == ErrorCode::UnsupportedVersion {
         return Err(Disconnect::Malformed(error.to_string()));
     }
-    klamm_base::warn!(%error, api, "cannot forward request to controller");
+    tracing::warn!(%error, api, "cannot forward request to controller");
     Ok(())
 }
 

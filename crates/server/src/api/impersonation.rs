@@ -6,7 +6,6 @@ use bytes::Bytes;
 
 use super::context::RequestContext;
 use crate::node::failure_log::ClientFailureKind;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::ErrorCode;
 use klamm_client::impersonation::{TAG, decode};
 use klamm_protocol::messages::ApiVersionsRequest;
@@ -20,7 +19,7 @@ pub(super) fn begin(
     context: &RequestContext,
     request: &ApiVersionsRequest,
 ) -> Result<Option<Bytes>, ErrorCode> {
-    let Some((_, field)) = request.unknown_tagged_fields.iter().find(|(tag, _)| *tag == u32::from(TAG))
+    let Some(field) = request.unknown_tagged_fields.get(&i32::from(TAG))
     else {
         return Ok(None);
     };
@@ -38,13 +37,13 @@ pub(super) fn begin(
         let now_ms = broker.clock.monotonic_ms();
         if let Some(more) = broker.logins.failures.count(ClientFailureKind::Request, peer.ip(), now_ms) {
             let principal = connection.principal().as_str();
-            klamm_base::info!(%peer, principal, more, "impersonation refused: the client is not an authenticated super user");
+            tracing::info!(%peer, principal, more, "impersonation refused: the client is not an authenticated super user");
         }
         return Err(ErrorCode::ClusterAuthorizationFailed);
     }
 
     let (principal, host) = decode(field).ok_or(ErrorCode::InvalidRequest)?;
-    klamm_base::debug!(peer = %connection.peer, by = connection.user(), user = principal.as_str(), %host, "impersonation");
+    tracing::debug!(peer = %connection.peer, by = connection.user(), user = principal.as_str(), %host, "impersonation");
     if connection.impersonate(principal, host) {
         Ok(Some(field.clone()))
     } else {

@@ -21,7 +21,6 @@ use super::response::EncodedResponse;
 use crate::node::BrokerHandles;
 use crate::node::security::authenticator::{LoginAttempt, LoginFailure, LoginProgress};
 use klamm_activity::explain::connection::ConnectionStage;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::ErrorCode;
 use klamm_protocol::header::RequestHeader;
 use klamm_protocol::messages::{

@@ -10,7 +10,6 @@ use super::context::RequestContext;
 use super::handlers::produce::{BatchSize, count_append, wait_for_isr};
 use super::schemas::topic::check_keys;
 use crate::node::resolve::{self, TopicRef};
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::Offset;
 use klamm_log::AppendError;
@@ -87,7 +86,7 @@ impl RegistryAppend {
                 tokio::select! {
                     biased;
                     () = turns.take(writer) => Ok(partition.offsets().log_end),
-                    () = broker.clock.sleep_to(deadline_ms) => Err(ErrorCode::RequestTimedOut.into()),
+                    () = broker.clock.sleep_until(deadline_ms) => Err(ErrorCode::RequestTimedOut.into()),
                     () = broker.stopping.cancelled() => Err(ErrorCode::NotLeaderOrFollower.into()),
                 }
             }

@@ -1,11 +1,12 @@
 //! Encoded responses, and the position of the throttle time in them.
 
-use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use bytes::{BufMut as _, Bytes, BytesMut};
 use futures_util::future::BoxFuture;
 
 use super::chunk::ResponseChunk;
 use super::context::Disconnect;
 use crate::node::fetch_bounds::UnsentBytes;
+use klamm_base::varint;
 use klamm_base::metrics::FetchSender;
 use klamm_protocol::header::{RequestHeader, encode_response_header, response_header_size};
 use klamm_protocol::messages::Response;
@@ -297,15 +298,7 @@ fn after_api_versions(version: i16, mut body: &[u8]) -> Option<usize> {
         body = body.get(2..)?;
 
         // A varint with the number of APIs plus one. Each has three `i16` and empty tags.
-        let mut count = 0;
-        for shift in [0, 7, 14] {
-            let byte = body.first().copied()?;
-            body.advance(1);
-            count |= usize::from(byte & 0x7f) << shift;
-            if byte & 0x80 == 0 {
-                break;
-            }
-        }
+        let count = varint::decode::<u32>(|| body.split_off_first().copied()).ok()? as usize;
         return Some(length - body.len() + count.saturating_sub(1) * 7);
     }
 
@@ -317,17 +310,17 @@ fn after_api_versions(version: i16, mut body: &[u8]) -> Option<usize> {
 mod tests {
     use super::*;
     use crate::api::{advertised, throttled_default};
+    use kafka_protocol::messages::share_fetch_response::{PartitionData, ShareFetchableTopicResponse};
     use klamm_protocol::messages::ShareFetchResponse;
-    use klamm_protocol::messages::share_fetch::{ShareFetchPartitionData, ShareFetchableTopicResponse};
 
     #[test]
     fn a_shared_buffer_is_not_copied() {
         let shared = Bytes::from(vec![7; 1_000]);
-        let partition = |records| ShareFetchPartitionData { records, ..ShareFetchPartitionData::default() };
+        let partition = |records| PartitionData::default().with_records(records);
         let partitions =
             vec![partition(shared.slice(..10)), partition(shared.clone()), partition(Bytes::new())];
-        let topic = ShareFetchableTopicResponse { partitions, ..ShareFetchableTopicResponse::default() };
-        let response = ShareFetchResponse { responses: vec![topic], ..ShareFetchResponse::default() };
+        let topic = ShareFetchableTopicResponse::default().with_partitions(partitions);
+        let response = ShareFetchResponse::default().with_responses(vec![topic]);
         let header = RequestHeader { api_key: 78, api_version: 2, correlation_id: 9, client_id: None };
 
         let mut split = EncodedResponse::response_around(&header, &response, &shared).expect("it is valid");

@@ -4,15 +4,12 @@ use futures_util::future::join_all;
 use uuid::Uuid;
 
 use super::context::RequestContext;
-use super::nodes;
+use super::nodes::{self, AdvertisedBroker};
 use super::share_groups::check_enabled;
 use crate::node::lag;
-use crate::node::resolve::{self, TopicRef};
+use crate::node::resolve::{self, CurrentLeader, TopicRef};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_metadata::MetadataImage;
-use klamm_protocol::messages::share_fetch::{
-    ShareAcknowledgementBatch, ShareLeaderIdAndEpoch, ShareNodeEndpoint,
-};
 use klamm_security::acl::Operation;
 use klamm_share_partition::in_flight::Acknowledgement;
 use klamm_share_partition::sessions::{ShareMember, TopicIdPartition};
@@ -49,7 +46,7 @@ pub(super) fn member(
 /// Acknowledgements of a request for one partition.
 pub(super) struct PartitionAcknowledgements {
     pub(super) partition: TopicIdPartition,
-    pub(super) batches: Vec<ShareAcknowledgementBatch>,
+    pub(super) batches: Vec<Acknowledgement>,
 }
 
 /// Applies all acknowledgements, and waits until they are stored.
@@ -77,7 +74,7 @@ pub(super) async fn acknowledge(
         }
 
         has_valid_batches = true;
-        let batches: Vec<_> = acknowledged.batches.into_iter().map(acknowledgement).collect();
+        let batches = acknowledged.batches;
         let (topic_id, index) = partition;
         count_acknowledgement(context, &image, topic_id, false);
         match context.broker.shares.acknowledge(member, partition, &batches) {
@@ -117,10 +114,6 @@ fn count_acknowledgement(context: &RequestContext, image: &MetadataImage, topic_
     }
 }
 
-fn acknowledgement(batch: ShareAcknowledgementBatch) -> Acknowledgement {
-    Acknowledgement { first: batch.first_offset, last: batch.last_offset, types: batch.acknowledge_types }
-}
-
 /// Checks the acknowledgements of one partition, in the order that gives Kafka's error.
 fn check(
     context: &RequestContext,
@@ -143,26 +136,22 @@ fn check(
 }
 
 /// Checks that the ranges are in order, and that each has one valid type for all its records, or one for each.
-fn check_batches(
-    batches: &[ShareAcknowledgementBatch],
-    version: i16,
-    is_renew: bool,
-) -> Result<(), ErrorCode> {
+fn check_batches(batches: &[Acknowledgement], version: i16, is_renew: bool) -> Result<(), ErrorCode> {
     let kind_max = if version >= RENEW_FROM { RENEW } else { RENEW - 1 };
     let mut previous_last_offset = -1;
     for batch in batches {
-        let types = &batch.acknowledge_types;
+        let types = &batch.types;
         let is_in_order =
-            previous_last_offset <= batch.first_offset && batch.first_offset <= batch.last_offset;
+            previous_last_offset <= batch.first && batch.first <= batch.last;
         let offset_delta =
-            batch.last_offset.checked_sub(batch.first_offset).and_then(|delta| usize::try_from(delta).ok());
+            batch.last.checked_sub(batch.first).and_then(|delta| usize::try_from(delta).ok());
         let has_enough_types = types.len() == 1 || offset_delta.is_some_and(|delta| delta + 1 == types.len());
         let has_valid_types =
             types.iter().all(|kind| (0..=kind_max).contains(kind) && (*kind != RENEW || is_renew));
         if !(is_in_order && has_enough_types && has_valid_types) {
             return Err(ErrorCode::InvalidRequest);
         }
-        previous_last_offset = batch.last_offset;
+        previous_last_offset = batch.last;
     }
     Ok(())
 }
@@ -173,34 +162,17 @@ pub(super) fn leader(
     image: &MetadataImage,
     (topic_id, partition): TopicIdPartition,
     code: i16,
-    nodes: &mut Vec<ShareNodeEndpoint>,
-) -> ShareLeaderIdAndEpoch {
+    nodes: &mut Vec<AdvertisedBroker>,
+) -> Option<CurrentLeader> {
     if code != ErrorCode::NotLeaderOrFollower.code() && code != ErrorCode::FencedLeaderEpoch.code() {
-        return ShareLeaderIdAndEpoch::default();
+        return None;
     }
-    let Some(leader) =
-        image.topics.by_id(topic_id).and_then(|topic| resolve::current_leader(topic, partition))
-    else {
-        return ShareLeaderIdAndEpoch::default();
-    };
+    let leader = resolve::current_leader(image.topics.by_id(topic_id)?, partition)?;
 
-    if !nodes.iter().any(|node| node.node_id == leader.id)
-        && let Some(node) = nodes::alive_node(context, image, leader.id)
-    {
-        nodes.push(ShareNodeEndpoint {
-            node_id: node.id,
-            host: node.host,
-            port: node.port.into(),
-            rack: node.rack.map(|rack| rack.to_string()),
-            ..ShareNodeEndpoint::default()
-        });
+    if !nodes.iter().any(|node| node.id == leader.id) {
+        nodes.extend(nodes::alive_node(context, image, leader.id));
     }
-
-    ShareLeaderIdAndEpoch {
-        leader_id: leader.id,
-        leader_epoch: leader.epoch,
-        ..ShareLeaderIdAndEpoch::default()
-    }
+    Some(leader)
 }
 
 /// Lock duration for the response.

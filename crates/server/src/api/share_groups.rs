@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::node::share_offsets::CONCURRENT_REQUESTS;
 use futures_util::{StreamExt as _, stream};
-use klamm_base::warn;
+use tracing::warn;
 use uuid::Uuid;
 
 use super::context::RequestContext;

@@ -301,7 +301,7 @@ impl VisitParts for ShareAcknowledgeRequest {
             indexes
                 .map(|partition| RequestPart { partition, ..RequestPart::name_or_id(None, topic.topic_id) })
         });
-        visit_in_group(self.group_id.as_deref().unwrap_or_default(), partitions, visitor);
+        visit_in_group(self.group_id.as_ref().map_or("", |id| id.as_str()), partitions, visitor);
     }
 }
 
@@ -309,7 +309,7 @@ impl VisitParts for ShareAcknowledgeRequest {
 impl VisitParts for ShareFetchRequest {
     fn visit(&self, broker: &BrokerHandles, visitor: &mut PartVisitor<'_>) {
         let member = ShareMember {
-            group_id: self.group_id.as_deref().unwrap_or_default().into(),
+            group_id: self.group_id.as_ref().map_or("", |id| id.as_str()).into(),
             member_id: self.member_id.as_deref().unwrap_or_default().into(),
         };
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kafka_protocol::messages::TopicName;
 use kafka_protocol::protocol::StrBytes;
 
 use klamm_base::error::ErrorCode;
@@ -9,6 +10,11 @@ use klamm_base::error::ErrorCode;
 /// Copies text into the string type that responses use on the wire.
 pub(super) fn wire(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
+}
+
+/// Name of a topic for a response.
+pub(super) fn wire_topic(name: &str) -> TopicName {
+    TopicName(wire(name))
 }
 
 /// Optional text for a response.

@@ -16,7 +16,6 @@ use super::response::EncodedResponse;
 use crate::node::BrokerHandles;
 use crate::quota::{QuotaClient, QuotaKind};
 use klamm_activity::Throttle;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_metadata::command::PartitionQuota;
 
 const PRODUCE: i16 = 0;

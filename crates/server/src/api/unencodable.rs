@@ -26,7 +26,7 @@ impl EncodingFailure {
         let mut logged = LOGGED.lock();
         if logged.is_none_or(|logged| logged.elapsed() >= INTERVAL) {
             *logged = Some(Instant::now());
-            klamm_base::error!(reason, "cannot encode response, closing the connection");
+            tracing::error!(reason, "cannot encode response, closing the connection");
         }
         drop(logged);
 
@@ -34,7 +34,7 @@ impl EncodingFailure {
         if let Some(path) = std::env::var_os(REPORT_FILE)
             && let Err(error) = std::fs::write(path, unencodable.to_string())
         {
-            klamm_base::error!(%error, "cannot write the report for the test runner");
+            tracing::error!(%error, "cannot write the report for the test runner");
         }
 
         debug_assert!(false, "{unencodable}");

@@ -195,6 +195,6 @@ fn log_settings(config: &BrokerConfig) -> LogSettings {
 /// Logs the release of Apache Kafka to which the node limits itself, if there is one.
 fn emulated_release(config: &BrokerConfig) -> Option<&'static Release> {
     let release = Release::of(config)?;
-    klamm_base::info!(kafka_version = release.name, "clients get only the APIs and features of this release");
+    tracing::info!(kafka_version = release.name, "clients get only the APIs and features of this release");
     Some(release)
 }

@@ -70,11 +70,11 @@ fn spawn_cleanup(
 pub fn run_retention(handles: &Arc<BrokerHandles>, config: &BrokerConfig, tasks: &TaskTracker) {
     let logs = || Arc::clone(&handles.logs);
 
-    let checkpoint_interval_ms = config.high_watermark_checkpoint_interval_ms();
+    let checkpoint_interval_ms = config.replica_high_watermark_checkpoint_interval_ms;
     spawn_until_stopping(handles, tasks, logs().run_checkpoints(checkpoint_interval_ms));
     spawn_until_stopping(handles, tasks, logs().run_syncs());
     spawn_until_stopping(handles, tasks, logs().run_cache_expiry());
-    let scrub_interval_ms = config.number("klamm.log.scrub.interval.ms").unwrap_or(0);
+    let scrub_interval_ms = config.klamm_log_scrub_interval_ms;
     spawn_until_stopping(handles, tasks, logs().run_scrub(scrub_interval_ms));
 
     let check_ms = config.producer_id_expiration_check_interval_ms.into();

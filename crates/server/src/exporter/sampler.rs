@@ -10,7 +10,7 @@ use klamm_activity::history::{self, Lags};
 use klamm_activity::positions::ROWS_AGE_MAX_MS;
 use klamm_activity::traffic::per_second;
 use klamm_activity::{SAMPLE_INTERVAL_MS, Sample};
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::MonotonicMs;
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, TimestampMs};
 
 /// Pause between two updates of the positions for each group and row, and for each request to a share coordinator. Both

@@ -18,7 +18,7 @@ use crate::node::{BrokerHandles, problems};
 use crate::quota::clients::QuotaUsage;
 use crate::quota::{NodeQuotas, QuotaKind};
 use klamm_activity::problems::ProblemKind;
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::MonotonicMs;
 use klamm_base::metrics::{MetricsSnapshot, table};
 use klamm_base::platform;
 use klamm_base::types::NodeId;

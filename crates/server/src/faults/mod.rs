@@ -293,7 +293,7 @@ impl FaultInjector {
                     None => Err("the cluster does not support events".to_owned()),
                 };
                 if let Err(reason) = result {
-                    klamm_base::warn!(rule = decision.id, %reason, "rule event failed");
+                    tracing::warn!(rule = decision.id, %reason, "rule event failed");
                     self.change(|rules, _| rules.failed(decision.id, reason));
                 }
                 self.change(|rules, _| rules.end_event(decision.id));

@@ -1,7 +1,7 @@
 //! A cluster's rule set, which picks the fault for each request. Deterministic: the caller supplies the time and seed.
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::rule::{FaultAction, FaultRequest, FaultRule, FaultTarget, RuleLimit};
 

@@ -1,13 +1,14 @@
 //! Log levels by logger, and their changes at run time (KIP-412, Kafka's `LoggingController`).
 //!
-//! A logger is a module of klamm (`klamm.net` for `klamm::net`, as Kafka's tools accept no colons), a target that
-//! `RUST_LOG` names, `kafka.request.logger`, or `root`, the parent of all others. A logger without a level of its own inherits that of the
-//! longest name that its own name begins with. Levels set at run time are lost when the process ends.
+//! A logger is a crate or module of klamm (`klamm.server.net` for the target `klamm_server::net`, as Kafka's tools accept no
+//! colons), a target that `RUST_LOG` names, `kafka.request.logger`, or `root`, the parent of all others. A logger without a
+//! level of its own inherits that of the longest target that its own begins with. Levels set at run time are lost when the
+//! process ends.
 
 mod fields;
 mod subscriber;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -30,62 +31,36 @@ const ROOT: &str = "root";
 /// Logger of the request log, with Kafka's name. `DEBUG` logs the requests of clients, and `TRACE` also those of nodes.
 pub(crate) const REQUEST_LOGGER: &str = "kafka.request.logger";
 
-/// Modules of klamm, each of which is a logger.
-const MODULES: [&str; 33] = [
-    "admin",
-    "api",
+/// The crates that log, and the large modules of this one, without the prefix `klamm_`.
+const LOGGERS: &[&str] = &[
     "backup",
+    "base",
     "broker",
-    "cli",
     "client",
-    "clock",
-    "config",
     "console",
     "coordinator",
-    "error",
-    "faults",
-    "http_client",
     "import",
     "lab",
     "log",
-    "logging",
     "metadata",
-    "metrics",
-    "net",
-    "process",
-    "protocol",
     "quorum",
-    "quota",
     "registry_server",
     "remote",
     "replication",
     "security",
+    "seed",
+    "server",
+    "server::api",
+    "server::net",
+    "server::node",
     "share_partition",
     "storage",
-    "telemetry",
-    "tools",
-    "types",
 ];
 
-/// Loggers of renamed modules with their new names. Configurations and scripts that use the old names keep working.
-const MOVED: [(&str, &str); 5] = [
-    ("klamm::group", "klamm::coordinator::group"),
-    ("klamm::levels", "klamm::logging"),
-    ("klamm::shard", "klamm::coordinator::runtime"),
-    ("klamm::share", "klamm::share_partition"),
-    ("klamm::transaction", "klamm::coordinator::transaction"),
-];
-
-/// Replaces the old name of a renamed module in a target.
-fn current_target(target: &str) -> String {
-    for (old, new) in MOVED {
-        if let Some(inside) = target.strip_prefix(old)
-            && (inside.is_empty() || inside.starts_with("::"))
-        {
-            return format!("{new}{inside}");
-        }
-    }
-    target.to_owned()
+/// Name of a target's logger.
+fn logger_name(target: &str) -> String {
+    let name = target.replace("::", ".");
+    name.strip_prefix("klamm_").map(|inside| format!("klamm.{inside}")).unwrap_or(name)
 }
 
 /// Log level with Kafka's names.
@@ -159,7 +134,7 @@ impl ConfiguredLevels {
             if !directive.contains('[')
                 && let Some(level) = LoggerLevel::parse(level)
             {
-                configured.levels.insert(current_target(target), level);
+                configured.levels.insert(target.to_owned(), level);
             } else {
                 configured.span_directives.push(directive.to_owned());
             }
@@ -187,18 +162,10 @@ impl ConfiguredLevels {
 
     /// Targets of all loggers, by the names that users know.
     fn targets(&self) -> BTreeMap<String, String> {
-        let modules = MODULES.iter().map(|module| format!("klamm::{module}"));
-        let mut names: BTreeSet<String> = modules.chain(self.levels.keys().cloned()).collect();
-        names.extend([ROOT.to_owned(), "klamm".to_owned(), REQUEST_LOGGER.to_owned()]);
-
-        let mut targets = BTreeMap::new();
-        for name in names {
-            targets.insert(name.replace("::", "."), name);
-        }
-        for (old, new) in MOVED {
-            targets.insert(old.replace("::", "."), new.to_owned());
-        }
-        targets
+        let own = LOGGERS.iter().map(|module| format!("klamm_{module}"));
+        let special = [ROOT, "klamm", REQUEST_LOGGER].map(str::to_owned);
+        let targets = self.levels.keys().cloned().chain(own).chain(special);
+        targets.map(|target| (logger_name(&target), target)).collect()
     }
 
     /// Directives for the filter of the subscriber.
@@ -261,13 +228,6 @@ impl LogLevels {
         Self { apply: Some(Arc::new(Box::new(apply))), ..self }
     }
 
-    #[doc(hidden)]
-    #[deprecated = "internal to klamm: see \"Rust API\" in CHANGELOG.md"]
-    #[must_use]
-    pub fn followed_by(self, apply: impl Fn(EnvFilter) + Send + Sync + 'static) -> Self {
-        self.with_subscriber(apply)
-    }
-
     /// All loggers with the names of their levels.
     pub fn loggers(&self) -> BTreeMap<String, &'static str> {
         let configured = self.configured.lock();
@@ -310,7 +270,7 @@ impl LogLevels {
         if let Some(apply) = &self.apply {
             apply(EnvFilter::new(configured.directives()));
         }
-        klamm_base::warn!(?changes, "changed log levels");
+        tracing::warn!(?changes, "changed log levels");
         Ok(())
     }
 }
@@ -333,6 +293,9 @@ fn list_operation_error(operation: &str) -> ApiError {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+    use std::fs;
+
     use super::*;
 
     fn set(logger: &str, level: &str) -> (String, ConfigOp) {
@@ -340,69 +303,50 @@ mod tests {
     }
 
     #[test]
-    fn all_modules_are_loggers() {
-        let declared = |source: &'static str| {
-            let lines = source.lines().zip(source.lines().skip(1));
-            let product = lines.filter(|(before, _)| !before.starts_with("#[cfg("));
-            product.filter_map(|(_, line)| {
-                line.trim_start_matches("pub ").strip_prefix("mod ")?.strip_suffix(';')
+    fn all_crates_that_log_are_loggers() {
+        let mut crates = BTreeSet::new();
+        for entry in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/..")).expect("the crates").flatten() {
+            let manifest = fs::read_to_string(entry.path().join("Cargo.toml")).expect("a manifest");
+            if manifest.contains("\ntracing.workspace") {
+                crates.insert(entry.file_name().to_string_lossy().replace('-', "_"));
+            }
+        }
+        let listed = LOGGERS.iter().filter(|name| !name.contains("::")).map(ToString::to_string);
+        assert_eq!(listed.collect::<BTreeSet<_>>(), crates);
+    }
+
+    #[test]
+    fn the_levels_of_the_manual_select_the_events_of_crates() {
+        let enabled = |levels: &LogLevels| {
+            let subscriber = tracing_subscriber::fmt().with_env_filter(levels.filter()).finish();
+            tracing::subscriber::with_default(subscriber, || {
+                [
+                    tracing::enabled!(target: "klamm_replication::fetcher", tracing::Level::DEBUG),
+                    tracing::enabled!(target: "klamm_log::manager", tracing::Level::DEBUG),
+                    tracing::enabled!(target: "klamm_log::manager", tracing::Level::INFO),
+                    tracing::enabled!(target: "hyper", tracing::Level::INFO),
+                ]
             })
         };
-        let mut modules: BTreeSet<String> =
-            [include_str!("../lib.rs"), include_str!("../../../base/src/lib.rs")]
-                .into_iter()
-                .flat_map(declared)
-                .map(str::to_owned)
-                .collect();
-        let crates = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/..")).expect("the crates");
-        modules.extend(crates.flatten().map(|entry| entry.file_name().to_string_lossy().replace('-', "_")));
-        // Modules of `klamm-broker` and of the root package.
-        modules.extend(["admin", "cli"].map(str::to_owned));
-        // These log nothing, or under another name.
-        modules.retain(|module| {
-            ![
-                "activity",
-                "allocator",
-                "assignor",
-                "balance",
-                "base",
-                "command",
-                "components",
-                "container",
-                "directory",
-                "exporter",
-                "meta_properties",
-                "node",
-                "platform",
-                "record_io",
-                "records",
-                "registry",
-                "registry_client",
-                "schema",
-                "schema_avro",
-                "schema_json",
-                "schema_protobuf",
-                "seed",
-                "server",
-                "sim",
-                "sql",
-                "text",
-            ]
-            .contains(&module.as_str())
-        });
-        assert_eq!(BTreeSet::from(MODULES.map(str::to_owned)), modules);
+        assert_eq!(enabled(&LogLevels::from_environment(Some("klamm=debug"))), [true, true, true, false]);
+
+        let levels = LogLevels::from_environment(None);
+        assert_eq!(enabled(&levels), [false, false, true, false]);
+        levels.alter(&[set("klamm.replication", "DEBUG")], false).expect("a logger");
+        assert_eq!(enabled(&levels), [true, false, true, false]);
     }
 
     #[test]
     fn loggers_inherit_from_their_closest_parent() {
-        let levels =
-            LogLevels::from_environment(Some("klamm::net=debug,warn,hyper,klamm[request{key=0}]=trace"));
+        let levels = LogLevels::from_environment(Some(
+            "klamm_server::net=debug,warn,hyper,klamm[request{key=0}]=trace",
+        ));
         let loggers = levels.loggers();
         let expected = [
             ("root", "WARN"),
             ("klamm", "WARN"),
             ("klamm.log", "WARN"),
-            ("klamm.net", "DEBUG"),
+            ("klamm.server.net", "DEBUG"),
             ("hyper", "TRACE"),
         ];
         for (logger, level) in expected {
@@ -410,7 +354,7 @@ mod tests {
         }
         assert_eq!(
             levels.configured.lock().directives(),
-            "warn,klamm[request{key=0}]=trace,hyper=trace,klamm::net=debug"
+            "warn,klamm[request{key=0}]=trace,hyper=trace,klamm_server::net=debug"
         );
         for text in ["", "=,=", "klamm=loud"] {
             let default = LogLevels::from_environment(Some(text)).configured.lock().directives();
@@ -425,7 +369,7 @@ mod tests {
             ("myapp=debug", "warn,klamm=info,myapp=debug"),
             ("kafka_app", "warn,kafka_app=trace,klamm=info"),
             ("myapp=debug,error", "error,myapp=debug"),
-            ("myapp=debug,klamm::net=warn", "off,klamm::net=warn,myapp=debug"),
+            ("myapp=debug,klamm_server::net=warn", "off,klamm_server::net=warn,myapp=debug"),
             ("kafka.request.logger=debug", "off,kafka.request.logger=debug"),
         ] {
             assert_eq!(LogLevels::from_environment(Some(rust_log)).configured.lock().directives(), expected);
@@ -447,34 +391,17 @@ mod tests {
     }
 
     #[test]
-    fn renamed_modules_keep_their_logger_names() {
-        let levels =
-            LogLevels::from_environment(Some("klamm=info,klamm::group::consumer=trace,klamm::group=debug"));
-        assert_eq!(
-            levels.configured.lock().directives(),
-            "off,klamm=info,klamm::coordinator::group=debug,klamm::coordinator::group::consumer=trace"
-        );
-        assert_eq!(levels.loggers()["klamm.group"], "DEBUG");
-        levels.alter(&[set("klamm.transaction", "WARN")], false).unwrap_or_else(|e| panic!("{e}"));
-        assert!(levels.configured.lock().directives().contains("klamm::coordinator::transaction=warn"));
-        levels.alter(&[set("klamm.coordinator", "TRACE")], false).unwrap_or_else(|e| panic!("{e}"));
-        let loggers = levels.loggers();
-        assert_eq!((loggers["klamm.shard"], loggers["klamm.transaction"]), ("TRACE", "WARN"));
-        assert_eq!(loggers["klamm.share"], "INFO");
-    }
-
-    #[test]
     fn the_subscriber_gets_all_changes_or_none() {
         let filters = Arc::new(Mutex::new(Vec::new()));
         let sender = Arc::clone(&filters);
         let levels = LogLevels::from_environment(None)
             .with_subscriber(move |filter| sender.lock().push(filter.to_string()));
         levels
-            .alter(&[set("klamm.net", "TRACE"), set("root", "FATAL")], false)
+            .alter(&[set("klamm.server.net", "TRACE"), set("root", "FATAL")], false)
             .unwrap_or_else(|e| panic!("{e}"));
-        assert_eq!((levels.loggers()["klamm.net"], levels.loggers()["root"]), ("TRACE", "FATAL"));
+        assert_eq!((levels.loggers()["klamm.server.net"], levels.loggers()["root"]), ("TRACE", "FATAL"));
         assert_eq!(filters.lock().len(), 1);
-        assert!(filters.lock()[0].contains("klamm::net=trace"), "{filters:?}");
+        assert!(filters.lock()[0].contains("klamm_server::net=trace"), "{filters:?}");
 
         let refused = [
             (vec![set("klamm.log", "DEBUG"), set("nobody", "DEBUG")], ErrorCode::InvalidConfig),
@@ -490,8 +417,8 @@ mod tests {
         levels.alter(&[set("klamm", "DEBUG")], true).unwrap_or_else(|e| panic!("{e}"));
         assert_eq!((levels.loggers()["klamm"], filters.lock().len()), ("INFO", 1), "nothing was changed");
 
-        let unset = ("klamm.net".to_owned(), ConfigOp::Delete);
+        let unset = ("klamm.server.net".to_owned(), ConfigOp::Delete);
         levels.alter(&[unset], false).unwrap_or_else(|e| panic!("{e}"));
-        assert_eq!(levels.loggers()["klamm.net"], "INFO");
+        assert_eq!(levels.loggers()["klamm.server.net"], "INFO");
     }
 }

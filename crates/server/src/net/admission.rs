@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use crate::api::ClientConnection;
 use crate::quota::SampleWindows;
 use crate::quota::connections::{AddressRates, ConnectionRateLimits, ConnectionRates};
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_config::BrokerConfig;
 
 /// Interval in which a waiting connection checks whether limits have changed.
@@ -142,7 +142,7 @@ impl ConnectionQuota {
         let rates = ConnectionRateLimits { broker: broker_rate, listener: listener_creation_rate };
         let throttle_ms = self.rates.lock().record_connection(listener, rates, now_ms);
         if throttle_ms > 0 {
-            self.clock.sleep_to(now_ms + i64::from(throttle_ms)).await;
+            self.clock.sleep_until(now_ms + i64::from(throttle_ms)).await;
         }
 
         let limits = self.wait_for_capacity(listener, is_protected, limits).await;
@@ -211,7 +211,7 @@ impl ConnectionQuota {
             } else {
                 "open files: raise ulimit -n or LimitNOFILE"
             };
-            klamm_base::warn!(
+            tracing::warn!(
                 listener,
                 connections = open.total,
                 limit,
@@ -242,7 +242,7 @@ impl ConnectionQuota {
 
         candidates.sort_by_key(|served| served.connection.active_ms());
         for served in candidates.into_iter().take(excess.saturating_sub(already_closing)) {
-            klamm_base::info!(peer = %served.connection.peer, "connection closed, limit lowered");
+            tracing::info!(peer = %served.connection.peer, "connection closed, limit lowered");
             served.closing.cancel();
         }
     }

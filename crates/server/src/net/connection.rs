@@ -32,7 +32,7 @@ use crate::api::{
 use crate::node::BrokerHandles;
 use crate::node::failure_log::ClientFailureKind;
 use klamm_activity::explain::connection::{ConnectionStage, too_large};
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::metrics::{LoginEvent, RequestTimes};
 use klamm_config::listener::ListenerKind;
 use klamm_security::tls::stream::Stream;
@@ -55,7 +55,7 @@ pub(super) async fn serve(
     options: NetOptions,
 ) {
     let peer = connection.peer;
-    klamm_base::debug!(%peer, listener = %connection.listener.name, "connected");
+    tracing::debug!(%peer, listener = %connection.listener.name, "connected");
 
     let stopping = options.stopping.clone();
     let identification = login::identify(stream, &connection, &broker, options.tls.as_deref());
@@ -104,8 +104,8 @@ fn finish(
     connection.release(broker);
 
     let reason = match outcome {
-        Ok(end) => return klamm_base::debug!(%peer, ?end, "disconnected"),
-        Err(ConnectionFailure::Io(error)) => return klamm_base::debug!(%peer, %error, "disconnected"),
+        Ok(end) => return tracing::debug!(%peer, ?end, "disconnected"),
+        Err(ConnectionFailure::Io(error)) => return tracing::debug!(%peer, %error, "disconnected"),
         Err(ConnectionFailure::Protocol(reason)) => {
             connection.note_failure(broker, ConnectionStage::Frame, &reason);
             reason
@@ -125,7 +125,7 @@ fn finish(
 
     let now_ms = broker.clock.monotonic_ms();
     if let Some(more) = broker.logins.failures.count(ClientFailureKind::Request, peer.ip(), now_ms) {
-        klamm_base::info!(%peer, %reason, more, "connection closed");
+        tracing::info!(%peer, %reason, more, "connection closed");
     }
 }
 
@@ -696,13 +696,13 @@ async fn idle_deadline(clock: &Clock, since_ms: MonotonicMs, idle_ms_max: i64) {
     if idle_ms_max < 0 {
         std::future::pending::<()>().await;
     }
-    clock.sleep_to(since_ms + idle_ms_max).await;
+    clock.sleep_until(since_ms + idle_ms_max).await;
 }
 
 /// Waits until the client is no longer throttled; forever if it is not.
 async fn throttle_deadline(clock: &Clock, muted_until_ms: Option<MonotonicMs>) {
     match muted_until_ms {
-        Some(until_ms) => clock.sleep_to(until_ms).await,
+        Some(until_ms) => clock.sleep_until(until_ms).await,
         None => std::future::pending().await,
     }
 }

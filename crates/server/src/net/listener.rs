@@ -23,7 +23,6 @@ use klamm_activity::explain::Explanation;
 use klamm_activity::explain::connection::{too_fast, too_many};
 use klamm_activity::refusals::RefusalSubject;
 use klamm_activity::requests::LoggedRequest;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::metrics::OpenConnection;
 use klamm_config::listener::ListenerKind;
 
@@ -129,13 +128,13 @@ async fn accept(
             if let Some(more) =
                 broker.logins.failures.count(ClientFailureKind::ConnectionLimit, peer.ip(), now_ms)
             {
-                klamm_base::info!(listener = %listener.name, %peer, more, "too many connections from this address");
+                tracing::info!(listener = %listener.name, %peer, more, "too many connections from this address");
             }
             return;
         }
         ConnectionAdmission::TooFast(throttle_ms) => {
             note_refusal(broker, peer, &too_fast(throttle_ms));
-            klamm_base::debug!(listener = %listener.name, %peer, "connection creation rate of this address exceeded");
+            tracing::debug!(listener = %listener.name, %peer, "connection creation rate of this address exceeded");
             close_later(stream, throttle_ms, broker, options);
             return;
         }
@@ -144,7 +143,7 @@ async fn accept(
     let local = match stream.set_nodelay(true).and_then(|()| stream.local_addr()) {
         Ok(local) => local,
         Err(error) => {
-            klamm_base::debug!(%peer, %error, "cannot set up connection");
+            tracing::debug!(%peer, %error, "cannot set up connection");
             return;
         }
     };
@@ -190,7 +189,7 @@ fn close_later(stream: TcpStream, throttle_ms: i32, broker: &Arc<BrokerHandles>,
     let until_ms = clock.monotonic_ms() + i64::from(throttle_ms);
     let stopping = options.stopping.clone();
     options.tasks.spawn(async move {
-        stopping.run_until_cancelled(clock.sleep_to(until_ms)).await;
+        stopping.run_until_cancelled(clock.sleep_until(until_ms)).await;
         drop((stream, permit));
     });
 }

@@ -16,7 +16,6 @@ use crate::node::BrokerHandles;
 use crate::node::security::authenticator::{AuthenticationContext, LoginFailure, catch_future_panic};
 use crate::node::security::listener::ListenerSecurity;
 use klamm_activity::explain::connection::ConnectionStage;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_security::principal::NODE_USER;
 use klamm_security::principal_mapping::PrincipalMapping;
 use klamm_security::sasl::Login;

@@ -128,18 +128,18 @@ impl ListenerSockets {
                 Ok(accepted) => {
                     if self.is_failing {
                         self.is_failing = false;
-                        klamm_base::info!(address = %self.local, "accepting connections again");
+                        tracing::info!(address = %self.local, "accepting connections again");
                     }
                     return accepted;
                 }
                 // The client closed the connection before it was accepted.
                 Err(error) if affects_only_one_connection(&error) => {
-                    klamm_base::debug!(address = %self.local, %error, "connection closed before accept");
+                    tracing::debug!(address = %self.local, %error, "connection closed before accept");
                 }
                 Err(error) => {
                     if !self.is_failing {
                         self.is_failing = true;
-                        klamm_base::warn!(address = %self.local, %error, "cannot accept connections");
+                        tracing::warn!(address = %self.local, %error, "cannot accept connections");
                     }
                     tokio::time::sleep(ACCEPT_RETRY).await;
                 }
@@ -205,7 +205,7 @@ fn bind_once(addresses: &[SocketAddr], options: SocketOptions) -> io::Result<Lis
             Err(error) if is_in_use(&error) && (bound.is_none() || address.port() == 0) => return Err(error),
             Err(error) => {
                 if is_in_use(&error) {
-                    klamm_base::warn!(address = %bind_to, "address in use by another process");
+                    tracing::warn!(address = %bind_to, "address in use by another process");
                 }
                 last_error = error;
             }

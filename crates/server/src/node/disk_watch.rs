@@ -10,7 +10,6 @@ use std::sync::Arc;
 use kafka_protocol::messages::MetadataRequest;
 
 use super::BrokerHandles;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::NodeId;
 use klamm_metadata::MetadataImage;
 use klamm_quorum::ReadFailures;
@@ -62,7 +61,7 @@ pub async fn run(broker: Arc<BrokerHandles>, lifecycle: Arc<BrokerLifecycle>) {
         }
 
         if set_withdrawal(&broker, &lifecycle, BrokerWithdrawal::None) != BrokerWithdrawal::None {
-            klamm_base::info!("the disk works again, accepting connections");
+            tracing::info!("the disk works again, accepting connections");
         }
     }
 }
@@ -119,7 +118,7 @@ async fn withdraw(broker: &BrokerHandles, lifecycle: &BrokerLifecycle, cause: &'
         broker.clock.sleep_for(PEER_REQUEST_MS).await;
     }
     set_withdrawal(broker, lifecycle, BrokerWithdrawal::Requested(cause));
-    klamm_base::error!("{cause}, leaving all partitions and clients to other nodes");
+    tracing::error!("{cause}, leaving all partitions and clients to other nodes");
 
     // If the other disks are unwritable too, nobody learns of the fencing, and this broker keeps its clients.
     while !has_active_peer(broker, |active| !active.contains(&broker.node_id)).await {

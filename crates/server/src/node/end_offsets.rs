@@ -82,7 +82,7 @@ pub(super) async fn ask_leader(
     let response = match peer.call(request, VERSIONS, timeout_ms).await {
         Ok(reply) => reply.response,
         Err(error) => {
-            klamm_base::debug!(broker = leader, %error, "cannot get end offsets");
+            tracing::debug!(broker = leader, %error, "cannot get end offsets");
             return all_failed(ErrorCode::NetworkException);
         }
     };

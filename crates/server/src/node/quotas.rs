@@ -129,7 +129,7 @@ async fn resolve_hosts(
                     rates.by_address.entry(address.ip().to_canonical()).or_insert(rate);
                 }
             }
-            Err(error) => klamm_base::warn!(host = name, %error, "cannot resolve host of quota"),
+            Err(error) => tracing::warn!(host = name, %error, "cannot resolve host of quota"),
         }
     }
     quotas.complete_addresses(version, rates);

@@ -11,7 +11,7 @@ const TIMEOUT_MS: i64 = 15_000;
 /// Stores the key if this node enables it, and the cluster has no value yet.
 pub async fn record(broker: &BrokerHandles) {
     let config = broker.metadata.broker_config();
-    if !config.is_enabled(AUTO_REPLICATION) || config.layers.cluster.contains_key(AUTO_REPLICATION) {
+    if !config.klamm_replication_auto || config.layers.cluster.contains_key(AUTO_REPLICATION) {
         return;
     }
 
@@ -19,11 +19,11 @@ pub async fn record(broker: &BrokerHandles) {
     match alter_internal_cluster_keys(broker, &[change], TIMEOUT_MS).await {
         Ok(()) => {
             let advice = "for existing and internal topics, run klamm rebalance --replication-factor 3 once three nodes run";
-            klamm_base::info!(advice, "new topics get up to three replicas by default");
+            tracing::info!(advice, "new topics get up to three replicas by default");
         }
         Err(error) => {
             let advice = "set default.replication.factor on every node";
-            klamm_base::warn!(%error, advice, "cannot store {AUTO_REPLICATION}, so new topics may get one replica");
+            tracing::warn!(%error, advice, "cannot store {AUTO_REPLICATION}, so new topics may get one replica");
         }
     }
 }

@@ -11,9 +11,9 @@ use klamm_activity::refusals::Viewer;
 use klamm_activity::requests::{
     self, FOLLOW_MS, LoggedRequest, RecentRequests, RequestEntry, RequestFilter, RequestReport,
 };
-use klamm_base::clock::{Clock, MonotonicClock as _};
-use klamm_base::log::tracing::{self, Level};
+use klamm_base::clock::Clock;
 use klamm_base::types::NodeId;
+use tracing::Level;
 
 const NOT_FOLLOWED: i64 = i64::MIN;
 

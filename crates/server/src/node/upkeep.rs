@@ -6,7 +6,6 @@ use std::time::Duration;
 use tokio_util::task::TaskTracker;
 
 use super::BrokerHandles;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::metrics::UPKEEP_INTERVAL;
 use klamm_config::BrokerConfig;
 use klamm_metadata::controller::tokens;

@@ -225,7 +225,7 @@ impl ClientTelemetry {
 
         if let Err(error) = self.store_points(compression, metrics, labels, expires_ms) {
             self.counts.failed.fetch_add(1, Ordering::Relaxed);
-            klamm_base::warn!(error, "cannot read client metrics");
+            tracing::warn!(error, "cannot read client metrics");
             return Err(ErrorCode::InvalidRecord.into());
         }
         self.counts.exported.fetch_add(1, Ordering::Relaxed);

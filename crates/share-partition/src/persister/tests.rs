@@ -89,7 +89,7 @@ impl World {
 
     /// Runs a future on virtual time. Returns its result and the time that passed. Disk writes take no virtual time.
     async fn passes<T>(&self, asked: impl Future<Output = T>) -> (T, i64) {
-        let began_ms = self.clock.raw_monotonic_ms();
+        let began_ms = self.clock.monotonic_ms();
         let passing = async {
             loop {
                 tokio::task::yield_now().await;
@@ -99,7 +99,7 @@ impl World {
         };
         tokio::select! {
             biased;
-            answer = asked => (answer, self.clock.raw_monotonic_ms() - began_ms),
+            answer = asked => (answer, self.clock.monotonic_ms() - began_ms),
             () = passing => unreachable!("time never ends"),
         }
     }
@@ -132,7 +132,7 @@ async fn request_is_retried_while_the_coordinator_moves() {
     assert_eq!(answer.unwrap_err().code, ErrorCode::NotCoordinator);
     assert!(after_ms >= RETRY_TIMEOUT_MS, "{after_ms}");
     let moves = async {
-        world.clock.sleep_until(world.clock.raw_monotonic_ms() + 500).await;
+        world.clock.sleep_for(500).await;
         *world.cluster.coordinator.lock() = CoordinatorLocation::Local;
     };
     // Another broker, which cannot be reached, is the coordinator for now.

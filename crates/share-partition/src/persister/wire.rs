@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use kafka_protocol::messages::{
-    delete_share_group_state_request as delete, initialize_share_group_state_request as initialize,
+read_share_group_state_summary_request as summary, write_share_group_state_request as write,    delete_share_group_state_request as delete, initialize_share_group_state_request as initialize,
     read_share_group_state_request as read, read_share_group_state_response,
 };
 use kafka_protocol::protocol::StrBytes;
@@ -16,8 +16,6 @@ use klamm_base::error::{ApiError, ErrorCode};
 use klamm_client::{ClientError, Peer};
 use klamm_coordinator::share_state::core::{ShareStateRequest, ShareStateResponse};
 use klamm_coordinator::share_state::types::{PersistedShareState, StateBatch, StateSummary, StateUpdate};
-use klamm_protocol::messages::read_share_group_state_summary as summary;
-use klamm_protocol::messages::write_share_group_state as write;
 use klamm_protocol::messages::{
     DeleteShareGroupStateRequest, InitializeShareGroupStateRequest, ReadShareGroupStateRequest,
     ReadShareGroupStateSummaryRequest, Request, WriteShareGroupStateRequest,
@@ -55,7 +53,7 @@ pub(super) async fn send_all(peer: Option<Arc<Peer>>, queries: Vec<StateQuery>, 
             match call(peer, &group_id, &queries, timeout_ms).await {
                 Ok(replies) => respond(queries, replies),
                 Err(error) => {
-                    klamm_base::debug!(%error, group = %group_id, "share coordinator request failed");
+                    tracing::debug!(%error, group = %group_id, "share coordinator request failed");
                     fail_all(queries, error_code(&error));
                 }
             }
@@ -180,7 +178,7 @@ fn state(result: read_share_group_state_response::PartitionResult) -> Result<Sha
 }
 
 fn summary_response(
-    result: &summary::ReadStateSummaryPartitionResult,
+    result: &summary::PartitionDataResult,
 ) -> Result<ShareStateResponse, ApiError> {
     if let Some(error) = failure(result.error_code, result.error_message.as_deref()) {
         return Err(error);
@@ -255,35 +253,13 @@ fn write_request(group_id: &str, queries: &[StateQuery]) -> WriteShareGroupState
         | ShareStateRequest::Delete
         | ShareStateRequest::ReadSummary { .. } => None,
     });
-    let topics = topics.into_iter().map(|(topic_id, partitions)| write::WriteStateData {
-        topic_id,
-        partitions,
-        ..Default::default()
-    });
-    WriteShareGroupStateRequest {
-        group_id: group_id.to_owned(),
-        topics: topics.collect(),
-        ..Default::default()
-    }
+    let topics = topics.into_iter().map(|(topic_id, partitions)| write::WriteStateData::default().with_topic_id(topic_id).with_partitions(partitions));
+    WriteShareGroupStateRequest::default().with_group_id(wire_group(group_id)).with_topics(topics.collect())
 }
 
-fn written(partition: i32, update: &StateUpdate) -> write::WriteStatePartition {
-    let batches = update.batches.iter().map(|batch| write::WriteStateBatch {
-        first_offset: batch.first_offset,
-        last_offset: batch.last_offset,
-        delivery_state: batch.delivery_state,
-        delivery_count: batch.delivery_count,
-        ..Default::default()
-    });
-    write::WriteStatePartition {
-        partition,
-        state_epoch: update.state_epoch,
-        leader_epoch: update.leader_epoch,
-        start_offset: update.start_offset,
-        delivery_complete_count: update.delivery_complete_count,
-        state_batches: batches.collect(),
-        ..Default::default()
-    }
+fn written(partition: i32, update: &StateUpdate) -> write::PartitionData {
+    let batches = update.batches.iter().map(|batch| write::StateBatch::default().with_first_offset(batch.first_offset).with_last_offset(batch.last_offset).with_delivery_state(batch.delivery_state).with_delivery_count(batch.delivery_count));
+    write::PartitionData::default().with_partition(partition).with_state_epoch(update.state_epoch).with_leader_epoch(update.leader_epoch).with_start_offset(update.start_offset).with_delivery_complete_count(update.delivery_complete_count).with_state_batches(batches.collect())
 }
 
 fn delete_request(group_id: &str, queries: &[StateQuery]) -> DeleteShareGroupStateRequest {
@@ -297,24 +273,14 @@ fn delete_request(group_id: &str, queries: &[StateQuery]) -> DeleteShareGroupSta
 
 fn summary_request(group_id: &str, queries: &[StateQuery]) -> ReadShareGroupStateSummaryRequest {
     let topics = by_topic(queries, |partition, request| match request {
-        ShareStateRequest::ReadSummary { leader_epoch } => Some(summary::ReadStateSummaryPartition {
-            partition,
-            leader_epoch: *leader_epoch,
-            ..Default::default()
-        }),
+        ShareStateRequest::ReadSummary { leader_epoch } => Some(summary::PartitionData::default().with_partition(partition).with_leader_epoch(*leader_epoch)),
         ShareStateRequest::Initialize { .. }
         | ShareStateRequest::Read { .. }
         | ShareStateRequest::Write(_)
         | ShareStateRequest::Delete => None,
     });
-    let topics = topics.into_iter().map(|(topic_id, partitions)| summary::ReadStateSummaryData {
-        topic_id,
-        partitions,
-        ..Default::default()
-    });
-    ReadShareGroupStateSummaryRequest {
-        group_id: group_id.to_owned(),
-        topics: topics.collect(),
-        ..Default::default()
-    }
+    let topics = topics.into_iter().map(|(topic_id, partitions)| summary::ReadStateSummaryData::default().with_topic_id(topic_id).with_partitions(partitions));
+    ReadShareGroupStateSummaryRequest::default()
+        .with_group_id(wire_group(group_id))
+        .with_topics(topics.collect())
 }

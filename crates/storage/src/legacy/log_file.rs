@@ -244,7 +244,7 @@ impl<W: Write> LogFileWriter<W> {
 #[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     use super::*;
     use klamm_base::testing;

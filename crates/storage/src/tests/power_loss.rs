@@ -10,7 +10,7 @@ use std::fs;
 use std::path::Path;
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::Durability;
 use crate::batch::RocksBatch;

@@ -4,7 +4,7 @@
 use std::os::unix::fs::FileExt as _;
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 use crate::location::INDEXED_BYTES_MIN;

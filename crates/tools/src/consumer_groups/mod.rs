@@ -242,7 +242,7 @@ async fn state_for_reset(cluster: &Cluster, id: &str) -> Result<String, Failure>
     }
 
     let streams_group = of_type(describe_streams(cluster, id).await)?;
-    Ok(streams_group.map_or_else(|| "Dead".to_owned(), |group| group.group_state))
+    Ok(streams_group.map_or_else(|| "Dead".to_owned(), |group| group.group_state.to_string()))
 }
 
 /// The values of `--state` and `--type`, in the notation of the protocol.

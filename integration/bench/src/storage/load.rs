@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::io;
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, RngCore as _, SeedableRng as _};
+use rand::{Rng as _, RngExt as _, SeedableRng as _};
 
 use crate::batch::{Compression, HEADER_BYTES, Values, front, is_intact};
 use crate::topic::Topic;

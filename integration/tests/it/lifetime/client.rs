@@ -11,7 +11,7 @@ use integration::wire::{Connection, Handshake, PLAINTEXT};
 use integration::{Klamm, binary};
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use kafka_protocol::protocol::StrBytes;
-use klamm::security::tls::TlsSettings;
+use klamm_security::tls::TlsSettings;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
 use super::life::note;

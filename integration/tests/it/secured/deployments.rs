@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use integration::{Klamm, binary};
-use klamm::security::tls::DevelopmentCertificates;
+use klamm_security::tls::DevelopmentCertificates;
 use tempfile::TempDir;
 
 use super::{login, tool, year};

@@ -17,7 +17,7 @@ use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 use kafka_protocol::protocol::StrBytes;
-use klamm::security::tls::DevelopmentCertificates;
+use klamm_security::tls::DevelopmentCertificates;
 use tempfile::TempDir;
 
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -23,7 +23,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use integration::cluster::{Cluster, Kind, Layout, Voters};
 use integration::{Client, Klamm, binary};
-use klamm::security::tls::DevelopmentCertificates;
+use klamm_security::tls::DevelopmentCertificates;
 use tempfile::TempDir;
 
 const ALICE: &str = "alice:alice-secret";

@@ -13,7 +13,7 @@ use kafka_protocol::messages::{
     ShareFetchRequest, ShareGroupHeartbeatRequest,
 };
 use kafka_protocol::protocol::StrBytes;
-use klamm::security::tls::DevelopmentCertificates;
+use klamm_security::tls::DevelopmentCertificates;
 use tempfile::TempDir;
 
 use super::{ALICE, login, tool, year};

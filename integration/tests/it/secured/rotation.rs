@@ -21,7 +21,7 @@ use kafka_protocol::messages::{
     incremental_alter_configs_request,
 };
 use kafka_protocol::protocol::StrBytes;
-use klamm::security::tls::TlsSettings;
+use klamm_security::tls::TlsSettings;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use tempfile::TempDir;

@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 use bytes::{Bytes, BytesMut};
 use integration::chance::Random;
 use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType};
-use klamm::log::batch::{BatchView, MAGIC_AT};
+use klamm_protocol::batch::{BatchView, MAGIC_AT};
 
 use super::client::{Answer, Client, Partition, Refusal};
 use super::points::poll;

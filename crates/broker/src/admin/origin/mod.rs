@@ -111,7 +111,7 @@ impl Hosts {
         let Some(once) = &self.skipped_login else { return };
         once.call_once(|| {
             let fix = "set klamm.http.trust.loopback=false to require logins, or =true to accept this";
-            klamm_base::warn!(
+            tracing::warn!(
                 path,
                 fix,
                 "served a local HTTP client without a login: clients of a proxy or tunnel on this machine can get the \

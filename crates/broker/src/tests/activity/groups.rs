@@ -9,12 +9,14 @@ use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 
 use super::*;
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::streams_group_heartbeat_request::{Subtopology, Topology};
 use klamm_activity::{GroupHistory, SAMPLE_INTERVAL_MS};
 use klamm_base::types::TopicPartition;
 use klamm_client::cluster::Coordinator;
 use klamm_client::groups::{self, CommittedPosition, Committer};
-use klamm_protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use klamm_protocol::messages::streams_group_heartbeat::{Subtopology, Topology};
 use klamm_protocol::messages::{
     ConsumerGroupHeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, OffsetCommitRequest,
     ShareGroupHeartbeatRequest, StreamsGroupHeartbeatRequest, SyncGroupRequest,
@@ -76,16 +78,15 @@ async fn a_classic_group_has_a_timeline_and_explained_errors() {
     let leaving = MemberIdentity::default().with_member_id(member_id.clone()).with_reason(reason);
     node.call(LeaveGroupRequest::default().with_group_id(text(GROUP)).with_members(vec![leaving]), 5).await;
     let partitions = vec![OffsetCommitRequestPartition::default()];
-    let topics = vec![OffsetCommitRequestTopic { name: "orders".into(), partitions, ..Default::default() }];
+    let topics =
+        vec![OffsetCommitRequestTopic::default().with_name("orders".into()).with_partitions(partitions)];
     let (group_id, member_id) = (GROUP.to_owned(), member_id.to_string());
     node.call(
-        OffsetCommitRequest {
-            group_id,
-            member_id,
-            generation_id_or_member_epoch: 1,
-            topics,
-            ..Default::default()
-        },
+        OffsetCommitRequest::default()
+            .with_group_id(group_id)
+            .with_member_id(member_id)
+            .with_generation_id_or_member_epoch(1)
+            .with_topics(topics),
         8,
     )
     .await;
@@ -137,22 +138,17 @@ async fn consumer_share_and_streams_groups_have_timelines() {
     node.refusal("UNSUPPORTED_ASSIGNOR", &["magic", "uniform"]).await;
     let share = ShareGroupHeartbeatRequest::default().with_group_id(text("share")).with_member_id(text("a"));
     node.call(share.clone().with_subscribed_topic_names(Some(vec![text("orders")])), 1).await;
-    let part = Subtopology {
-        subtopology_id: "0".into(),
-        source_topics: vec!["orders".into()],
-        ..Default::default()
-    };
-    let streams = StreamsGroupHeartbeatRequest {
-        group_id: "streams".into(),
-        member_id: "a".into(),
-        rebalance_timeout_ms: 60_000,
-        topology: Some(Topology { subtopologies: vec![part], ..Default::default() }),
-        active_tasks: Some(Vec::new()),
-        standby_tasks: Some(Vec::new()),
-        warmup_tasks: Some(Vec::new()),
-        process_id: Some("p".into()),
-        ..Default::default()
-    };
+    let part =
+        Subtopology::default().with_subtopology_id("0".into()).with_source_topics(vec!["orders".into()]);
+    let streams = StreamsGroupHeartbeatRequest::default()
+        .with_group_id("streams".into())
+        .with_member_id("a".into())
+        .with_rebalance_timeout_ms(60_000)
+        .with_topology(Some(Topology::default().with_subtopologies(vec![part])))
+        .with_active_tasks(Some(Vec::new()))
+        .with_standby_tasks(Some(Vec::new()))
+        .with_warmup_tasks(Some(Vec::new()))
+        .with_process_id(Some("p".into()));
     assert_eq!(node.call(streams, 0).await.error_message, None);
 
     let report = node.report().await;

@@ -109,7 +109,7 @@ async fn quorum(visit: &Visit) -> std::result::Result<Quorum, Failure> {
 async fn disks(visit: &Visit) -> BTreeMap<NodeId, Vec<Disk>> {
     let disks = query_each_node(visit, visit.cluster.node_ids(), "the disks", |node| async move {
         let disks = log_dirs(&visit.cluster, node, Some(Vec::new())).await?.into_iter().map(|result| Disk {
-            directory: result.log_dir,
+            directory: result.log_dir.to_string(),
             total_bytes: result.total_bytes,
             usable_bytes: result.usable_bytes,
             is_cordoned: result.is_cordoned,

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use klamm_base::{info, info_if};
+use klamm_base::info_if;
+use tracing::info;
 
 use super::group::{ClassicGroup, ClassicGroupState};
 use super::rebalance::ClassicUpdate;

@@ -6,8 +6,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_base::info_if;
 use klamm_base::text::counted;
-use klamm_base::{debug, info_if};
+use tracing::debug;
 
 use super::group::{ClassicGroup, ClassicGroupState, InitialRebalanceDelay};
 use super::join::{JoinGroupError, JoinToken, JoinedGroup};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use klamm_base::{debug, error};
+use tracing::{debug, error};
 
 use super::consumer_record::{ConsumerExtraRecord, ConsumerRecordBody, ResolvedExpression};
 use super::heartbeat::SubscriptionChange;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klamm_base::{debug, info};
+use tracing::{debug, info};
 
 use super::consumer_record::{ConsumerCurrentAssignment, ConsumerExtraRecord, ConsumerRecordBody};
 use super::heartbeat::{ConsumerHeartbeat, HeartbeatResult};

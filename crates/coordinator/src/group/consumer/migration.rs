@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klamm_base::info;
+use tracing::info;
 
 use super::consumer_protocol;
 use super::consumer_record::{

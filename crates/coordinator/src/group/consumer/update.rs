@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klamm_base::debug;
+use tracing::debug;
 
 use super::consumer_record::{ConsumerExtraRecord, ConsumerRecordBody, GroupEpoch};
 use super::group::ConsumerGroup;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use klamm_base::debug;
+use tracing::debug;
 use uuid::Uuid;
 
 use super::group::{ShareGroup, ShareMember};

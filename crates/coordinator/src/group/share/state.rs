@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use klamm_base::warn;
+use tracing::warn;
 use uuid::Uuid;
 
 use super::group::ShareGroup;

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use klamm_base::{debug, info, info_if};
+use klamm_base::info_if;
+use tracing::{debug, info};
 use uuid::Uuid;
 
 use super::group::ShareGroup;

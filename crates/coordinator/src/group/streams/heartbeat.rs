@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klamm_base::{debug, info};
+use tracing::{debug, info};
 
 use super::configured::{ConfiguredTopology, InternalTopic, StreamsStatus, StreamsStatusCode};
 use super::endpoints::EndpointPartitions;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klamm_base::info;
+use tracing::info;
 
 use super::member::StreamsMemberState;
 use super::streams_record::{StreamsExtraRecord, StreamsGroupEpoch, StreamsRecordBody};

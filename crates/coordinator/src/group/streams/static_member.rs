@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klamm_base::info;
+use tracing::info;
 
 use super::member::StreamsMember;
 use super::streams_record::{StreamsCurrentAssignment, StreamsRecordBody};

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use klamm_base::warn;
+use tracing::warn;
 
 use super::java::{BUCKETS, PriorityQueue, computed_order, hash, java_hash_map_order};
 use super::tasks::{ChangelogOffsets, TaskIds, TasksByRole, each_task};

@@ -17,7 +17,7 @@ use super::end::EndTransaction;
 use super::markers::{self, MarkerSink};
 use super::settings::TransactionSettings;
 use crate::{CommittedAppend, Coordinator, Decision};
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{ProducerId, TimestampMs, TopicPartition};
 
@@ -85,7 +85,7 @@ impl RetryWait {
         let retry_at_ms = (now_ms + self.retry_ms).min(self.until_ms);
         tokio::select! {
             _ = self.completed.changed() => {}
-            () = self.clock.sleep_to(retry_at_ms) => {}
+            () = self.clock.sleep_until(retry_at_ms) => {}
         }
         true
     }

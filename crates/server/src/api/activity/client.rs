@@ -18,7 +18,7 @@ use klamm_activity::refusals::RefusalSubject;
 use klamm_activity::requests::LoggedRequest;
 use klamm_activity::traffic::Traffic;
 use klamm_activity::{CONSOLE_CLIENT_ID, Client, Throttle, text};
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::MonotonicMs;
 use klamm_security::acl::{CLUSTER, Operation, ResourceType};
 use klamm_security::authorizer::Requester;
 

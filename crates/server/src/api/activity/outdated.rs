@@ -9,7 +9,6 @@ use crate::node::BrokerHandles;
 use crate::node::failure_log::ClientFailureKind;
 use klamm_activity::explain::connection::outdated;
 use klamm_activity::text;
-use klamm_base::clock::MonotonicClock as _;
 
 /// Number of clients that are remembered as logged. For further ones, the rate of lines is limited instead.
 const CLIENTS_MAX: usize = 1_000;
@@ -29,7 +28,7 @@ pub(in crate::api) fn note(context: &RequestContext, request: &EncodedRequest) {
     let host = connection.host();
     let client_id = text::name(context.client_id());
     if claim_log_line(broker, host, &client_id) {
-        klamm_base::warn!(
+        tracing::warn!(
             %host, client_id, api, version,
             "Kafka 4 would refuse this client, which sends a removed request version (KIP-896): upgrade its library"
         );

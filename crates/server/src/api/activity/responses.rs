@@ -22,7 +22,7 @@ pub(in crate::api) trait ResponseErrors: Request {
     fn errors(_response: &Self::Response, _errors: &mut impl ErrorSink) {}
 }
 
-/// String field of either codec.
+/// String field of a message.
 trait StringField {
     fn text(&self) -> Option<&str>;
 }
@@ -43,7 +43,7 @@ macro_rules! texts {
     )*};
 }
 
-texts!(String, StrBytes, TopicName, GroupId, TransactionalId);
+texts!(StrBytes, TopicName, GroupId, TransactionalId);
 
 /// Visits a response or a part of it.
 ///

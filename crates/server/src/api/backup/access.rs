@@ -4,8 +4,6 @@ use std::net::IpAddr;
 
 use klamm_config::BrokerConfig;
 
-const ALLOW_ANONYMOUS: &str = "klamm.backup.allow.anonymous";
-
 /// Returns the fix if `user` at `host` is refused. `None` is the anonymous user, also as the user of the nodes.
 ///
 /// The cluster's current contents do not matter: a backup also has deleted records and passwords.
@@ -22,7 +20,7 @@ pub(super) fn refusal_without_authorizer(
     }
 
     let is_trusted = user_of_nodes.is_none() && host.to_canonical().is_loopback();
-    (!is_trusted && !config.is_enabled(ALLOW_ANONYMOUS)).then_some(
+    (!is_trusted && !config.klamm_backup_allow_anonymous).then_some(
         "it has deleted records and passwords too. Log in as a user with --allow 'USER: all', or start the nodes with \
          --override klamm.backup.allow.anonymous=true to let every client make one",
     )
@@ -32,6 +30,8 @@ pub(super) fn refusal_without_authorizer(
 #[expect(clippy::unwrap_used, reason = "a test")]
 mod tests {
     use super::*;
+
+    const ALLOW_ANONYMOUS: &str = "klamm.backup.allow.anonymous";
 
     #[test]
     fn anonymous_clients_need_loopback_or_the_key() {

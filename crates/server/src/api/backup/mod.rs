@@ -13,7 +13,6 @@ use super::context::RequestContext;
 use crate::node::failure_log::ClientFailureKind;
 use crate::node::security::grants::requests::alter_internal_cluster_keys;
 use access::refusal_without_authorizer;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::dynamic::ConfigOp;
 use klamm_security::acl::{CLUSTER, Operation, Permission, ResourceType};
@@ -49,7 +48,7 @@ fn refuse(context: &RequestContext, reason: &'static str) -> ApiError {
     if let Some(more) =
         broker.logins.failures.count(ClientFailureKind::Request, peer.ip(), broker.clock.monotonic_ms())
     {
-        klamm_base::info!(%peer, principal, reason, more, "backup refused");
+        tracing::info!(%peer, principal, reason, more, "backup refused");
     }
 
     ApiError::with(

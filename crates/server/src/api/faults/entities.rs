@@ -19,13 +19,15 @@ use kafka_protocol::messages::delete_records_response::{
 };
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use kafka_protocol::messages::offset_commit_response::{
+    OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+};
 use kafka_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
-use kafka_protocol::protocol::StrBytes;
-use klamm_metadata::MetadataImage;
-use klamm_protocol::messages::offset_commit::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
-use klamm_protocol::messages::txn_offset_commit::{
+use kafka_protocol::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
+use kafka_protocol::protocol::StrBytes;
+use klamm_metadata::MetadataImage;
 use klamm_protocol::messages::*;
 
 /// Key type of FindCoordinator for a transactional id.
@@ -280,12 +282,12 @@ by_partition!(OffsetForLeaderEpochRequest, reads true, about |_request| FaultTar
 by_partition!(DeleteRecordsRequest, reads false, about |_request| FaultTarget::default();
     topics [name] partitions [partition_index]
     => topics [DeleteRecordsTopicResult name] partitions [DeleteRecordsPartitionResult partition_index error_code]);
-by_partition!(OffsetCommitRequest, reads false, about |request| FaultTarget { group: Some(request.group_id.clone()), ..FaultTarget::default() };
+by_partition!(OffsetCommitRequest, reads false, about |request| FaultTarget { group: Some(request.group_id.to_string()), ..FaultTarget::default() };
     topics [name topic_id] partitions [partition_index]
     => topics [OffsetCommitResponseTopic name] partitions [OffsetCommitResponsePartition partition_index error_code]);
 by_partition!(TxnOffsetCommitRequest, reads false, about |request| FaultTarget {
-        group: Some(request.group_id.clone()),
-        transaction: Some(request.transactional_id.clone()),
+        group: Some(request.group_id.to_string()),
+        transaction: Some(request.transactional_id.to_string()),
         ..FaultTarget::default()
     };
     topics [name topic_id] partitions [partition_index]

@@ -17,7 +17,9 @@ pub(in crate::api) async fn handle(
 ) -> Result<AddRaftVoterResponse, Disconnect> {
     if let Err(code) = context.check_cluster(Operation::Alter) {
         let error_message = Some(sentence(code).to_owned());
-        return Ok(AddRaftVoterResponse { error_code: code.code(), error_message, ..Default::default() });
+        return Ok(AddRaftVoterResponse::default()
+            .with_error_code(code.code())
+            .with_error_message(error_message));
     }
 
     let result = match quorum::check_cluster_id(context, request.cluster_id.as_deref()) {
@@ -25,9 +27,8 @@ pub(in crate::api) async fn handle(
         Err(code) => Err(code),
     };
 
-    let (error_code, message) = quorum::outcome(result);
-    let error_message = message.map(|message| message.to_string());
-    Ok(AddRaftVoterResponse { error_code, error_message, ..AddRaftVoterResponse::default() })
+    let (error_code, error_message) = quorum::outcome(result);
+    Ok(AddRaftVoterResponse::default().with_error_code(error_code).with_error_message(error_message))
 }
 
 fn quorum_request(request: &AddRaftVoterRequest) -> AddVoterRequest {

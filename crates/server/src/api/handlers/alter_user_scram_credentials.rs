@@ -98,19 +98,19 @@ async fn alter(
     let mut locked_out = Vec::new();
     for record in &records {
         if let Record::UserScramCredential(set) = record {
-            klamm_base::info!(user = ?set.name, mechanism = mechanism_name(set.mechanism), "stored SCRAM credential");
+            tracing::info!(user = ?set.name, mechanism = mechanism_name(set.mechanism), "stored SCRAM credential");
         } else if let Record::RemoveUserScramCredential(removed) = record {
             let user = &removed.name;
             let mechanism = mechanism_name(removed.mechanism);
             with_old_password.retain(|other| other != user);
 
             if changes.iter().any(|change| change.user == *user && change.mechanism == removed.mechanism) {
-                klamm_base::info!(?user, mechanism, "removed SCRAM credential");
+                tracing::info!(?user, mechanism, "removed SCRAM credential");
             } else {
                 if changes.iter().any(|change| change.user == *user && change.new.is_some()) {
                     locked_out.push(user);
                 }
-                klamm_base::warn!(
+                tracing::warn!(
                     ?user,
                     mechanism,
                     "also removed the other SCRAM credential, as a user of --user or --users-file has one password"
@@ -120,7 +120,7 @@ async fn alter(
     }
 
     for user in &with_old_password {
-        klamm_base::warn!(?user, "{OTHER_PASSWORD}");
+        tracing::warn!(?user, "{OTHER_PASSWORD}");
     }
 
     let results = results.into_iter().map(|(user, result)| {

@@ -75,7 +75,7 @@ fn is_misrouted(context: &RequestContext, request: &ApiVersionsRequest) -> bool 
     let Some(cluster_id) = &request.cluster_id else { return false };
     let broker = &context.broker;
     context.connection.listener.kind != ListenerKind::Controller
-        && (*cluster_id != *broker.cluster_id || request.node_id != broker.node_id)
+        && (**cluster_id != *broker.cluster_id || request.node_id != broker.node_id)
 }
 
 /// Adds the supported features of this broker and the finalized ones of the cluster.

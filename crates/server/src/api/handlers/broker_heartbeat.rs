@@ -14,7 +14,7 @@ pub(in crate::api) async fn handle(
     _version: i16,
 ) -> Result<BrokerHeartbeatResponse, Disconnect> {
     if let Err(code) = context.check_cluster(Operation::ClusterAction) {
-        return Ok(BrokerHeartbeatResponse { error_code: code.code(), ..Default::default() });
+        return Ok(BrokerHeartbeatResponse::default().with_error_code(code.code()));
     }
 
     let heartbeat = BrokerHeartbeatCommand {
@@ -31,15 +31,13 @@ pub(in crate::api) async fn handle(
     {
         Ok(reply) => reply,
         Err(error) => {
-            return Ok(BrokerHeartbeatResponse { error_code: error.code.code(), ..Default::default() });
+            return Ok(BrokerHeartbeatResponse::default().with_error_code(error.code.code()));
         }
     };
 
     context.connection.set_heartbeat_broker(request.broker_id, request.broker_epoch);
-    Ok(BrokerHeartbeatResponse {
-        is_caught_up: reply.is_caught_up,
-        is_fenced: reply.is_fenced,
-        should_shut_down: reply.should_shut_down,
-        ..Default::default()
-    })
+    Ok(BrokerHeartbeatResponse::default()
+        .with_is_caught_up(reply.is_caught_up)
+        .with_is_fenced(reply.is_fenced)
+        .with_should_shut_down(reply.should_shut_down))
 }

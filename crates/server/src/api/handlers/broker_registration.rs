@@ -38,7 +38,7 @@ pub(in crate::api) async fn handle(
     };
 
     if let Err(error) = &result {
-        klamm_base::info!(%error, "rejected broker registration");
+        tracing::info!(%error, "rejected broker registration");
     }
     Ok(BrokerRegistrationResponse::default()
         .with_error_code(wire_code(&result))

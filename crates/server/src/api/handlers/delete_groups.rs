@@ -9,9 +9,9 @@ use futures_util::future::join_all;
 use crate::api::context::{Disconnect, RequestContext};
 use crate::api::{share_groups, text};
 use crate::node::lag;
+use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use klamm_base::error::ErrorCode;
 use klamm_coordinator::group::core::GroupCore;
-use klamm_protocol::messages::delete_groups::DeletableGroupResult;
 use klamm_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 use klamm_security::acl::Operation;
 
@@ -40,7 +40,7 @@ pub(in crate::api) async fn handle(
 
     let deletions = group_ids.into_iter().map(|group_id| delete_group(context, group_id));
     results.extend(join_all(deletions).await);
-    Ok(DeleteGroupsResponse { results, ..DeleteGroupsResponse::default() })
+    Ok(DeleteGroupsResponse::default().with_results(results))
 }
 
 async fn delete_group(context: &RequestContext, group_id: Arc<str>) -> DeletableGroupResult {
@@ -56,9 +56,7 @@ async fn delete_group(context: &RequestContext, group_id: Arc<str>) -> Deletable
 }
 
 fn group_result(group_id: &str, error: Option<ErrorCode>) -> DeletableGroupResult {
-    DeletableGroupResult {
-        group_id: group_id.to_owned(),
-        error_code: text::wire_error(error),
-        ..DeletableGroupResult::default()
-    }
+    DeletableGroupResult::default()
+        .with_group_id(group_id.to_owned())
+        .with_error_code(text::wire_error(error))
 }

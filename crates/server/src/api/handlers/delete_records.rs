@@ -13,7 +13,7 @@ use kafka_protocol::messages::delete_records_response::{
 
 use crate::api::context::{Disconnect, RequestContext};
 use crate::node::resolve;
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::MonotonicMs;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, is_internal_topic};
 use klamm_log::Partition;
@@ -76,7 +76,7 @@ async fn wait_for_followers(
     let reached = tokio::select! {
         biased;
         reached = deletion.partition.wait_for_low_watermark(deletion.log_start) => reached,
-        () = context.broker.clock.sleep_to(deadline_ms) => Err(ErrorCode::RequestTimedOut),
+        () = context.broker.clock.sleep_until(deadline_ms) => Err(ErrorCode::RequestTimedOut),
     };
 
     match deletion.partition.low_watermark() {

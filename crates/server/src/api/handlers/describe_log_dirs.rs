@@ -8,11 +8,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::api::context::{Disconnect, RequestContext};
-use klamm_base::types::CLUSTER_METADATA_TOPIC_ID;
-use klamm_log::Partition;
-use klamm_protocol::messages::describe_log_dirs::{
+use kafka_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
+use klamm_base::types::CLUSTER_METADATA_TOPIC_ID;
+use klamm_log::Partition;
 use klamm_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use klamm_security::acl::Operation;
 
@@ -22,7 +22,7 @@ pub(in crate::api) async fn handle(
     _version: i16,
 ) -> Result<DescribeLogDirsResponse, Disconnect> {
     if let Err(code) = context.check_cluster(Operation::Describe) {
-        return Ok(DescribeLogDirsResponse { error_code: code.code(), ..Default::default() });
+        return Ok(DescribeLogDirsResponse::default().with_error_code(code.code()));
     }
 
     let image = context.broker.metadata.image();
@@ -48,33 +48,29 @@ pub(in crate::api) async fn handle(
     }
     let topics = topics.into_iter().map(|(name, mut partitions)| {
         partitions.sort_by_key(|partition| partition.partition_index);
-        DescribeLogDirsTopic { name: name.to_string(), partitions, ..DescribeLogDirsTopic::default() }
+        DescribeLogDirsTopic::default().with_name(name.to_string()).with_partitions(partitions)
     });
 
     let (total_bytes, usable_bytes) = total_and_free_bytes(&context.broker.data_dir);
     let this_broker = image.brokers.get(&context.broker.node_id);
-    let result = DescribeLogDirsResult {
-        log_dir: context.broker.data_dir.display().to_string(),
-        topics: topics.collect(),
-        total_bytes,
-        usable_bytes,
-        is_cordoned: this_broker.is_some_and(|broker| broker.is_cordoned()),
-        ..DescribeLogDirsResult::default()
-    };
-    Ok(DescribeLogDirsResponse { results: vec![result], ..DescribeLogDirsResponse::default() })
+    let result = DescribeLogDirsResult::default()
+        .with_log_dir(context.broker.data_dir.display().to_string())
+        .with_topics(topics.collect())
+        .with_total_bytes(total_bytes)
+        .with_usable_bytes(usable_bytes)
+        .with_is_cordoned(this_broker.is_some_and(|broker| broker.is_cordoned()));
+    Ok(DescribeLogDirsResponse::default().with_results(vec![result]))
 }
 
 fn describe_partition(partition: &Partition) -> DescribeLogDirsPartition {
     let offsets = partition.offsets();
-    DescribeLogDirsPartition {
-        partition_index: partition.index(),
-        partition_size: i64::try_from(partition.size_bytes()).unwrap_or(i64::MAX),
+    DescribeLogDirsPartition::default()
+        .with_partition_index(partition.index())
+        .with_partition_size(i64::try_from(partition.size_bytes()).unwrap_or(i64::MAX))
         // The known high watermark of a follower may be behind its log end offset.
-        offset_lag: (offsets.high_watermark - offsets.log_end).max(0),
+        .with_offset_lag((offsets.high_watermark - offsets.log_end).max(0))
         // There is no other directory from which a replica could be moved.
-        is_future_key: false,
-        ..DescribeLogDirsPartition::default()
-    }
+        .with_is_future_key(false)
 }
 
 /// Returns the total and the free space of the volume in bytes; -1 if the operating system does not report it.

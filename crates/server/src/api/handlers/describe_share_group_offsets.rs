@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kafka_protocol::messages::TopicName;
 use uuid::Uuid;
 
 use crate::api::context::{Disconnect, RequestContext};
@@ -13,15 +14,15 @@ use crate::api::share_groups::check_enabled;
 use crate::node::BrokerHandles;
 use crate::node::end_offsets::{self, EndOffsets};
 use crate::node::share_offsets::{ShareStateSummaries, initialized, start_plus_completed, summaries};
-use klamm_base::error::{ApiError, ErrorCode, sentence};
-use klamm_base::types::TopicPartition;
-use klamm_coordinator::share_state::types::{StateSummary, UNINITIALIZED_START_OFFSET};
-use klamm_protocol::messages::describe_share_group_offsets::{
-    DescribeShareGroupOffsetsRequestGroup as RequestGroup,
+use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup as RequestGroup;
+use kafka_protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponseGroup as ResponseGroup,
     DescribeShareGroupOffsetsResponsePartition as ResponsePartition,
     DescribeShareGroupOffsetsResponseTopic as ResponseTopic,
 };
+use klamm_base::error::{ApiError, ErrorCode, sentence};
+use klamm_base::types::TopicPartition;
+use klamm_coordinator::share_state::types::{StateSummary, UNINITIALIZED_START_OFFSET};
 use klamm_protocol::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
 use klamm_security::acl::{Operation, ResourceType};
 
@@ -32,21 +33,19 @@ pub(in crate::api) async fn handle(
 ) -> Result<DescribeShareGroupOffsetsResponse, Disconnect> {
     let mut groups = Vec::with_capacity(request.groups.len());
     for requested in request.groups {
-        let group = ResponseGroup { group_id: requested.group_id.clone(), ..ResponseGroup::default() };
+        let group = ResponseGroup::default().with_group_id(requested.group_id.clone());
         groups.push(match check_enabled(context) {
             // Kafka has no message for a missing group here.
-            Err(error) => ResponseGroup { error_code: error.code.code(), ..group },
+            Err(error) => group.with_error_code(error.code.code()),
             Ok(()) => match describe(context, requested).await {
-                Ok(topics) => ResponseGroup { topics, ..group },
-                Err(error) => ResponseGroup {
-                    error_code: error.code.code(),
-                    error_message: Some(sentence(error.code).to_owned()),
-                    ..group
-                },
+                Ok(topics) => group.with_topics(topics),
+                Err(error) => group
+                    .with_error_code(error.code.code())
+                    .with_error_message(Some(sentence(error.code).to_owned())),
             },
         });
     }
-    Ok(DescribeShareGroupOffsetsResponse { groups, ..DescribeShareGroupOffsetsResponse::default() })
+    Ok(DescribeShareGroupOffsetsResponse::default().with_groups(groups))
 }
 
 /// Topic that exists and that the client may see, with the partitions to describe.
@@ -59,7 +58,7 @@ struct VisibleTopic {
 async fn describe(context: &RequestContext, requested: RequestGroup) -> Result<Vec<ResponseTopic>, ApiError> {
     let broker = &*context.broker;
     context.check_group(Operation::Describe, &requested.group_id)?;
-    let group_id: Arc<str> = requested.group_id.into();
+    let group_id: Arc<str> = text::shared(&requested.group_id);
     let image = broker.metadata.image();
 
     let mut visible_topics = Vec::new();
@@ -104,12 +103,12 @@ async fn describe(context: &RequestContext, requested: RequestGroup) -> Result<V
             let key = TopicPartition { topic: Arc::clone(&topic.name), partition: index };
             describe_partition(index, summaries.get(&(topic.id, index)), end_offsets.get(&key))
         });
-        topics.push(ResponseTopic {
-            topic_name: topic.name.to_string(),
-            topic_id: topic.id,
-            partitions: partitions.collect(),
-            ..ResponseTopic::default()
-        });
+        topics.push(
+            ResponseTopic::default()
+                .with_topic_name(topic.name.to_string())
+                .with_topic_id(topic.id)
+                .with_partitions(partitions.collect()),
+        );
     }
     topics.extend(other_topics);
     Ok(topics)
@@ -134,19 +133,16 @@ async fn fetch_end_offsets(
     end_offsets::end_offsets(broker, requested, timeout_ms).await
 }
 
-fn topic_without_offsets(topic_name: String, partitions: Vec<i32>, error_code: i16) -> ResponseTopic {
-    let partitions = partitions
-        .into_iter()
-        .map(|index| ResponsePartition { error_code, ..partition_without_offset(index) });
-    ResponseTopic { topic_name, partitions: partitions.collect(), ..ResponseTopic::default() }
+fn topic_without_offsets(topic_name: TopicName, partitions: Vec<i32>, error_code: i16) -> ResponseTopic {
+    let partitions =
+        partitions.into_iter().map(|index| partition_without_offset(index).with_error_code(error_code));
+    ResponseTopic::default().with_topic_name(topic_name).with_partitions(partitions.collect())
 }
 
 fn partition_without_offset(partition_index: i32) -> ResponsePartition {
-    ResponsePartition {
-        partition_index,
-        start_offset: UNINITIALIZED_START_OFFSET,
-        ..ResponsePartition::default()
-    }
+    ResponsePartition::default()
+        .with_partition_index(partition_index)
+        .with_start_offset(UNINITIALIZED_START_OFFSET)
 }
 
 fn describe_partition(
@@ -156,19 +152,18 @@ fn describe_partition(
 ) -> ResponsePartition {
     let Some(summary) = summary else { return partition_without_offset(partition_index) };
     let StateSummary { start_offset, leader_epoch, .. } = *summary;
-    let described =
-        ResponsePartition { partition_index, start_offset, leader_epoch, ..ResponsePartition::default() };
+    let described = ResponsePartition::default()
+        .with_partition_index(partition_index)
+        .with_start_offset(start_offset)
+        .with_leader_epoch(leader_epoch);
     match end {
         None => described,
-        Some(Ok(end)) => ResponsePartition {
-            lag: start_plus_completed(summary).map_or(described.lag, |position| end - position),
-            ..described
-        },
-        Some(Err(code)) => ResponsePartition {
-            partition_index,
-            error_code: code.code(),
-            error_message: Some(sentence(*code).to_owned()),
-            ..ResponsePartition::default()
-        },
+        Some(Ok(end)) => {
+            described.with_lag(start_plus_completed(summary).map_or(described.lag, |position| end - position))
+        }
+        Some(Err(code)) => ResponsePartition::default()
+            .with_partition_index(partition_index)
+            .with_error_code(code.code())
+            .with_error_message(Some(sentence(*code).to_owned())),
     }
 }

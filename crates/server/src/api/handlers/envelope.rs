@@ -62,7 +62,7 @@ async fn serve_inner_request(context: RequestContext, envelope: EnvelopeRequest)
 
     // The handler sees a connection of the original client.
     let login = principal.login();
-    klamm_base::debug!(api = request.api.name, %address, user = login.principal.name(), "forwarded by a broker");
+    tracing::debug!(api = request.api.name, %address, user = login.principal.name(), "forwarded by a broker");
     let local = context.connection.local;
     let listener = Arc::clone(&context.connection.listener);
     let connection = ClientConnection::new(listener, local, SocketAddr::new(address, 0));

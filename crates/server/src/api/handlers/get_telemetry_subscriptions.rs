@@ -9,7 +9,6 @@ use kafka_protocol::protocol::StrBytes;
 use crate::api::context::{Disconnect, RequestContext};
 use crate::api::outcome::text;
 use crate::telemetry::{COMPRESSIONS, ClientTelemetry, MetricsSubscription, TelemetryClientIdentity};
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::random_kafka_id;
 use klamm_config::ClientMetricsConfig;
 use klamm_metadata::{MetadataImage, ResourceType};

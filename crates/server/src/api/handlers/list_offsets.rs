@@ -20,7 +20,7 @@ use kafka_protocol::messages::list_offsets_response::{
 
 use crate::api::context::{Disconnect, RequestContext};
 use crate::node::resolve::{self, TopicRef};
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::MonotonicMs;
 use klamm_base::error::ErrorCode;
 use klamm_log::{FoundOffset, OffsetQuery, Partition, ReadIsolation};
 use klamm_metadata::MetadataImage;
@@ -113,9 +113,8 @@ async fn run_remote_searches(
     response: &mut ListOffsetsResponse,
     version: i16,
 ) {
-    let default_ms = context.broker.metadata.broker_config().number("remote.list.offsets.request.timeout.ms");
-    let timeout_ms =
-        if requested_timeout_ms > 0 { requested_timeout_ms.into() } else { default_ms.unwrap_or(0) };
+    let default_ms = context.broker.metadata.broker_config().remote_list_offsets_request_timeout_ms;
+    let timeout_ms = if requested_timeout_ms > 0 { requested_timeout_ms.into() } else { default_ms };
     let deadline_ms = context.broker.clock.monotonic_ms() + timeout_ms;
 
     let results = join_all(searches.iter().map(|remote| remote.search.run_until(context, deadline_ms))).await;
@@ -215,7 +214,7 @@ impl OffsetSearch {
     ) -> Result<Option<FoundOffset>, ErrorCode> {
         tokio::select! {
             found = self.run() => found,
-            () = context.broker.clock.sleep_to(deadline_ms) => Err(ErrorCode::RequestTimedOut),
+            () = context.broker.clock.sleep_until(deadline_ms) => Err(ErrorCode::RequestTimedOut),
             () = context.broker.stopping.cancelled() => Err(ErrorCode::NotLeaderOrFollower),
         }
     }

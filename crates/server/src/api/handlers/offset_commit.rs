@@ -13,13 +13,15 @@ use uuid::Uuid;
 use crate::api::context::{Disconnect, RequestContext};
 use crate::api::text;
 use crate::node::resolve::TopicRef;
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::offset_commit_response::{
+    OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+};
 use klamm_base::error::ErrorCode;
 use klamm_coordinator::group::offsets::{CommitOffsets, CommittedPartition, CommittedTopic, TopicOutcome};
 use klamm_metadata::{MetadataImage, TopicImage};
-use klamm_protocol::messages::offset_commit::{
-    OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponsePartition,
-    OffsetCommitResponseTopic,
-};
 use klamm_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
 use klamm_security::acl::Operation;
 
@@ -57,7 +59,7 @@ pub(in crate::api) async fn handle(
         committed.map_err(|code| context.error_for_member(code))
     };
 
-    Ok(OffsetCommitResponse { topics: checked.into_response(committed), ..OffsetCommitResponse::default() })
+    Ok(OffsetCommitResponse::default().with_topics(checked.into_response(committed)))
 }
 
 /// Error for a member of a group that does not exist.
@@ -138,7 +140,7 @@ fn committed_partition(partition: &OffsetCommitRequestPartition) -> CommittedPar
         partition: partition.partition_index,
         offset: partition.committed_offset,
         leader_epoch: partition.committed_leader_epoch,
-        metadata: partition.committed_metadata.clone(),
+        metadata: partition.committed_metadata.as_deref().map(str::to_owned),
     }
 }
 
@@ -180,19 +182,15 @@ fn topic_response(topic: CheckedCommitTopic, outcomes: &CommitErrors) -> OffsetC
             Ok(image) => outcomes.get(image.id, partition_index),
             Err(code) => Some(*code),
         };
-        OffsetCommitResponsePartition {
-            partition_index,
-            error_code: text::wire_error(error),
-            ..OffsetCommitResponsePartition::default()
-        }
+        OffsetCommitResponsePartition::default()
+            .with_partition_index(partition_index)
+            .with_error_code(text::wire_error(error))
     });
 
-    OffsetCommitResponseTopic {
-        partitions: partitions.collect(),
-        name: request.name,
-        topic_id: request.topic_id,
-        ..OffsetCommitResponseTopic::default()
-    }
+    OffsetCommitResponseTopic::default()
+        .with_partitions(partitions.collect())
+        .with_name(request.name)
+        .with_topic_id(request.topic_id)
 }
 
 #[cfg(test)]

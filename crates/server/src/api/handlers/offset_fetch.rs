@@ -21,17 +21,19 @@ use crate::node::BrokerHandles;
 use crate::node::activity::OpenClient as _;
 use crate::node::cluster::auto_create;
 use crate::node::lag;
+use kafka_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+};
+use kafka_protocol::messages::offset_fetch_response::{
+    OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
+    OffsetFetchResponseTopic, OffsetFetchResponseTopics,
+};
 use klamm_activity::positions::ReaderId;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::CONSUMER_OFFSETS_TOPIC;
 use klamm_coordinator::Decision;
 use klamm_coordinator::group::offsets::{FetchOffsets, FetchedTopic, OffsetFetchTopic};
 use klamm_metadata::MetadataImage;
-use klamm_protocol::messages::offset_fetch::{
-    OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics, OffsetFetchResponseGroup,
-    OffsetFetchResponsePartition, OffsetFetchResponsePartitions, OffsetFetchResponseTopic,
-    OffsetFetchResponseTopics,
-};
 use klamm_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use klamm_security::acl::{Operation, ResourceType};
 
@@ -60,7 +62,7 @@ pub(in crate::api) async fn handle(
         .groups
         .into_iter()
         .map(|group| fetch_group(context, &image, group, request.require_stable, version));
-    Ok(OffsetFetchResponse { groups: join_all(groups).await, ..OffsetFetchResponse::default() })
+    Ok(OffsetFetchResponse::default().with_groups(join_all(groups).await))
 }
 
 /// Serves one of the groups in a request of version 8 or later.
@@ -78,8 +80,7 @@ async fn fetch_group(
         is_member.then(|| (group.member_id.as_deref().unwrap_or_default().into(), group.member_epoch));
     let result = fetch(context, &group.group_id, member, requested_topics, require_stable).await;
 
-    let mut response =
-        OffsetFetchResponseGroup { group_id: group.group_id, ..OffsetFetchResponseGroup::default() };
+    let mut response = OffsetFetchResponseGroup::default().with_group_id(group.group_id);
     match result {
         Ok(fetched) => {
             response.topics = refused_topics;
@@ -193,35 +194,28 @@ fn stability_error(is_unstable: bool) -> i16 {
 }
 
 fn topic_with_name(topic: FetchedTopic) -> OffsetFetchResponseTopic {
-    let partitions = topic.partitions.into_iter().map(|partition| OffsetFetchResponsePartition {
-        partition_index: partition.partition,
-        committed_offset: partition.offset,
-        committed_leader_epoch: partition.leader_epoch,
-        metadata: Some(partition.metadata.to_string()),
-        error_code: stability_error(partition.is_unstable),
-        ..OffsetFetchResponsePartition::default()
+    let partitions = topic.partitions.into_iter().map(|partition| {
+        OffsetFetchResponsePartition::default()
+            .with_partition_index(partition.partition)
+            .with_committed_offset(partition.offset)
+            .with_committed_leader_epoch(partition.leader_epoch)
+            .with_metadata(Some(partition.metadata.to_string()))
+            .with_error_code(stability_error(partition.is_unstable))
     });
-    OffsetFetchResponseTopic {
-        name: topic.topic.to_string(),
-        partitions: partitions.collect(),
-        ..OffsetFetchResponseTopic::default()
-    }
+    OffsetFetchResponseTopic::default()
+        .with_name(topic.topic.to_string())
+        .with_partitions(partitions.collect())
 }
 
 fn failed_topic(topic: OffsetFetchRequestTopic, code: ErrorCode) -> OffsetFetchResponseTopic {
-    let partitions =
-        topic.partition_indexes.into_iter().map(|partition_index| OffsetFetchResponsePartition {
-            partition_index,
-            committed_offset: -1,
-            metadata: Some(String::new()),
-            error_code: code.code(),
-            ..OffsetFetchResponsePartition::default()
-        });
-    OffsetFetchResponseTopic {
-        name: topic.name,
-        partitions: partitions.collect(),
-        ..OffsetFetchResponseTopic::default()
-    }
+    let partitions = topic.partition_indexes.into_iter().map(|partition_index| {
+        OffsetFetchResponsePartition::default()
+            .with_partition_index(partition_index)
+            .with_committed_offset(-1)
+            .with_metadata(Some(String::new()))
+            .with_error_code(code.code())
+    });
+    OffsetFetchResponseTopic::default().with_name(topic.name).with_partitions(partitions.collect())
 }
 
 /// Returns the topics to request from the group coordinator, and the results of those that are unknown or denied.
@@ -258,19 +252,17 @@ fn resolve(
 }
 
 fn refused_topic(topic: &OffsetFetchRequestTopics, code: ErrorCode) -> OffsetFetchResponseTopics {
-    let partitions = topic.partition_indexes.iter().map(|index| OffsetFetchResponsePartitions {
-        partition_index: *index,
-        committed_offset: -1,
-        metadata: Some(String::new()),
-        error_code: code.code(),
-        ..OffsetFetchResponsePartitions::default()
+    let partitions = topic.partition_indexes.iter().map(|index| {
+        OffsetFetchResponsePartitions::default()
+            .with_partition_index(*index)
+            .with_committed_offset(-1)
+            .with_metadata(Some(String::new()))
+            .with_error_code(code.code())
     });
-    OffsetFetchResponseTopics {
-        name: topic.name.clone(),
-        topic_id: topic.topic_id,
-        partitions: partitions.collect(),
-        ..OffsetFetchResponseTopics::default()
-    }
+    OffsetFetchResponseTopics::default()
+        .with_name(topic.name.clone())
+        .with_topic_id(topic.topic_id)
+        .with_partitions(partitions.collect())
 }
 
 /// Returns the result of a topic. A deleted topic is omitted in versions that identify topics by id.
@@ -284,18 +276,18 @@ fn topic_with_id(
         topic_id = image.topics.get(&topic.topic)?.id;
     }
 
-    let partitions = topic.partitions.into_iter().map(|partition| OffsetFetchResponsePartitions {
-        partition_index: partition.partition,
-        committed_offset: partition.offset,
-        committed_leader_epoch: partition.leader_epoch,
-        metadata: Some(partition.metadata.to_string()),
-        error_code: stability_error(partition.is_unstable),
-        ..OffsetFetchResponsePartitions::default()
+    let partitions = topic.partitions.into_iter().map(|partition| {
+        OffsetFetchResponsePartitions::default()
+            .with_partition_index(partition.partition)
+            .with_committed_offset(partition.offset)
+            .with_committed_leader_epoch(partition.leader_epoch)
+            .with_metadata(Some(partition.metadata.to_string()))
+            .with_error_code(stability_error(partition.is_unstable))
     });
-    Some(OffsetFetchResponseTopics {
-        name: topic.topic.to_string(),
-        topic_id,
-        partitions: partitions.collect(),
-        ..OffsetFetchResponseTopics::default()
-    })
+    Some(
+        OffsetFetchResponseTopics::default()
+            .with_name(topic.topic.to_string())
+            .with_topic_id(topic_id)
+            .with_partitions(partitions.collect()),
+    )
 }

@@ -3,7 +3,6 @@
 use super::get_telemetry_subscriptions::{identity, subscribe};
 use crate::api::context::{Disconnect, RequestContext};
 use crate::telemetry::TelemetryPush;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::wire_code;
 use klamm_protocol::messages::{PushTelemetryRequest, PushTelemetryResponse};
 

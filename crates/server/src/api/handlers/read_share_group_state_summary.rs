@@ -5,10 +5,11 @@
 
 use crate::api::context::{Disconnect, RequestContext};
 use crate::api::share_state::{for_each_partition, if_allowed, outcome};
-use klamm_base::error::ApiError;
-use klamm_protocol::messages::read_share_group_state_summary::{
-    ReadStateSummaryPartition, ReadStateSummaryPartitionResult, ReadStateSummaryResult,
+use kafka_protocol::messages::read_share_group_state_summary_request::PartitionData;
+use kafka_protocol::messages::read_share_group_state_summary_response::{
+    PartitionResult, ReadStateSummaryResult,
 };
+use klamm_base::error::ApiError;
 use klamm_protocol::messages::{ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse};
 use klamm_security::acl::Operation;
 
@@ -18,7 +19,7 @@ pub(in crate::api) async fn handle(
     _version: i16,
 ) -> Result<ReadShareGroupStateSummaryResponse, Disconnect> {
     let topics = request.topics.into_iter().map(|topic| (topic.topic_id, topic.partitions)).collect();
-    let index_of = |data: &ReadStateSummaryPartition| data.partition;
+    let index_of = |data: &PartitionData| data.partition;
     let shares = &context.broker.share_state;
     let allowed = &context.check_cluster(Operation::ClusterAction).map_err(ApiError::from);
 
@@ -26,25 +27,23 @@ pub(in crate::api) async fn handle(
         let read = if_allowed(allowed, shares.read_summary(&share_partition)).await;
         let (error_code, error_message) = outcome(&read);
         let partition = share_partition.partition;
-        let result =
-            ReadStateSummaryPartitionResult { partition, error_code, error_message, ..Default::default() };
+        let result = PartitionResult::default()
+            .with_partition(partition)
+            .with_error_code(error_code)
+            .with_error_message(error_message);
         match read {
-            Ok(summary) => ReadStateSummaryPartitionResult {
-                state_epoch: summary.state_epoch,
-                leader_epoch: summary.leader_epoch,
-                start_offset: summary.start_offset,
-                delivery_complete_count: summary.delivery_complete_count,
-                ..result
-            },
+            Ok(summary) => result
+                .with_state_epoch(summary.state_epoch)
+                .with_leader_epoch(summary.leader_epoch)
+                .with_start_offset(summary.start_offset)
+                .with_delivery_complete_count(summary.delivery_complete_count),
             Err(_) => result,
         }
     })
     .await;
 
-    let results = results.into_iter().map(|(topic_id, partitions)| ReadStateSummaryResult {
-        topic_id,
-        partitions,
-        ..Default::default()
+    let results = results.into_iter().map(|(topic_id, partitions)| {
+        ReadStateSummaryResult::default().with_topic_id(topic_id).with_partitions(partitions)
     });
-    Ok(ReadShareGroupStateSummaryResponse { results: results.collect(), ..Default::default() })
+    Ok(ReadShareGroupStateSummaryResponse::default().with_results(results.collect()))
 }

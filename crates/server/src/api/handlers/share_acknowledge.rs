@@ -5,11 +5,14 @@
 //! - Since version 2 record locks can be renewed (KIP-1222).
 
 use crate::api::context::{Disconnect, RequestContext};
+use crate::api::nodes::AdvertisedBroker;
+use crate::api::text;
 use crate::api::share::{self, PartitionAcknowledgements};
+use kafka_protocol::messages::share_acknowledge_request::AcknowledgementBatch;
+use kafka_protocol::messages::share_acknowledge_response::{LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse};
+use crate::node::resolve::CurrentLeader;
+use klamm_share_partition::in_flight::Acknowledgement;
 use klamm_base::error::{ApiError, ErrorCode};
-use klamm_protocol::messages::share_acknowledge::{
-    ShareAcknowledgePartitionData, ShareAcknowledgeTopicResponse,
-};
 use klamm_protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 use klamm_share_partition::sessions::{FINAL_EPOCH, ShareMember, TopicIdPartition};
 
@@ -21,10 +24,7 @@ pub(in crate::api) async fn handle(
     let member = match advance_session(context, &request) {
         Ok(member) => member,
         Err(code) => {
-            return Ok(ShareAcknowledgeResponse {
-                error_code: code.code(),
-                ..ShareAcknowledgeResponse::default()
-            });
+            return Ok(ShareAcknowledgeResponse::default().with_error_code(code.code()));
         }
     };
 
@@ -32,7 +32,7 @@ pub(in crate::api) async fn handle(
         let topic_id = topic.topic_id;
         topic.partitions.into_iter().map(move |partition| PartitionAcknowledgements {
             partition: (topic_id, partition.partition_index),
-            batches: partition.acknowledgement_batches,
+            batches: partition.acknowledgement_batches.into_iter().map(acknowledgement).collect(),
         })
     });
     let results =
@@ -50,7 +50,7 @@ fn advance_session(
     context: &RequestContext,
     request: &ShareAcknowledgeRequest,
 ) -> Result<ShareMember, ErrorCode> {
-    let member = share::member(context, request.group_id.as_deref(), request.member_id.as_deref())?;
+    let member = share::member(context, request.group_id.as_ref().map(|id| id.as_str()), request.member_id.as_deref())?;
     let owner = context.connection.principal().as_str();
     context.broker.shares.sessions().acknowledge(owner, &member, request.share_session_epoch)?;
     Ok(member)
@@ -62,31 +62,44 @@ fn response(
     results: Vec<(TopicIdPartition, Result<(), ApiError>)>,
 ) -> ShareAcknowledgeResponse {
     let image = context.broker.metadata.image();
-    let mut response = ShareAcknowledgeResponse {
-        acquisition_lock_timeout_ms: share::lock_timeout_ms(context, member),
-        ..ShareAcknowledgeResponse::default()
-    };
+    let mut response = ShareAcknowledgeResponse::default()
+        .with_acquisition_lock_timeout_ms(share::lock_timeout_ms(context, member));
 
+    let mut nodes = Vec::new();
     for ((topic_id, partition_index), outcome) in results {
         let error = outcome.err();
         let error_code = error.as_ref().map_or(0, |error| error.code.code());
-        let nodes = &mut response.node_endpoints;
-        let partition = ShareAcknowledgePartitionData {
-            partition_index,
-            error_code,
-            error_message: error.and_then(|error| error.message),
-            current_leader: share::leader(context, &image, (topic_id, partition_index), error_code, nodes),
-            ..ShareAcknowledgePartitionData::default()
-        };
+        let leader = share::leader(context, &image, (topic_id, partition_index), error_code, &mut nodes);
+        let partition = PartitionData::default()
+            .with_partition_index(partition_index)
+            .with_error_code(error_code)
+            .with_error_message(error.and_then(|error| error.message))
+            .with_current_leader(leader.map(current_leader).unwrap_or_default());
 
         match response.responses.iter_mut().find(|topic| topic.topic_id == topic_id) {
             Some(topic) => topic.partitions.push(partition),
-            None => response.responses.push(ShareAcknowledgeTopicResponse {
-                topic_id,
-                partitions: vec![partition],
-                ..ShareAcknowledgeTopicResponse::default()
-            }),
+            None => response.responses.push(
+                ShareAcknowledgeTopicResponse::default()
+                    .with_topic_id(topic_id)
+                    .with_partitions(vec![partition]),
+            ),
         }
     }
-    response
+    response.with_node_endpoints(nodes.into_iter().map(node_endpoint).collect())
+}
+
+fn acknowledgement(batch: AcknowledgementBatch) -> Acknowledgement {
+    Acknowledgement { first: batch.first_offset, last: batch.last_offset, types: batch.acknowledge_types }
+}
+
+fn current_leader(leader: CurrentLeader) -> LeaderIdAndEpoch {
+    LeaderIdAndEpoch::default().with_leader_id(leader.id).with_leader_epoch(leader.epoch)
+}
+
+fn node_endpoint(node: AdvertisedBroker) -> NodeEndpoint {
+    NodeEndpoint::default()
+        .with_node_id(node.id.into())
+        .with_host(node.host.into())
+        .with_port(node.port.into())
+        .with_rack(text::wire_optional(node.rack.as_ref()))
 }

@@ -14,23 +14,25 @@ use crate::api::activity::refusals::{self, RequestSubject};
 use crate::api::activity::trace::RequestTrace;
 use crate::api::context::{Disconnect, RequestContext};
 use crate::api::response::EncodedResponse;
+use crate::api::nodes::AdvertisedBroker;
+use crate::api::text;
 use crate::api::share::{self, PartitionAcknowledgements};
 use crate::api::targets::RequestPart;
 use crate::api::throttle;
-use crate::node::resolve::{self, TopicRef};
-use klamm_base::clock::MonotonicClock as _;
+use crate::node::resolve::{self, CurrentLeader, TopicRef};
+use kafka_protocol::messages::share_fetch_request::AcknowledgementBatch;
+use kafka_protocol::messages::share_fetch_response::{LeaderIdAndEpoch, NodeEndpoint, 
+    AcquiredRecords, PartitionData, ShareFetchableTopicResponse,
+};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::metrics::FetchSender;
 use klamm_log::{BatchLease, Partition};
 use klamm_metadata::MetadataImage;
 use klamm_protocol::header::RequestHeader;
-use klamm_protocol::messages::share_fetch::{
-    ShareAcquiredRecords, ShareFetchPartitionData, ShareFetchableTopicResponse,
-};
 use klamm_protocol::messages::{ShareFetchRequest, ShareFetchResponse};
 use klamm_security::acl::Operation;
 use klamm_share_partition::fetch::{ShareFetch, ShareFetched, ShareTarget};
-use klamm_share_partition::in_flight::AcquireMode;
+use klamm_share_partition::in_flight::{Acknowledgement, AcquireMode};
 use klamm_share_partition::sessions::{
     FINAL_EPOCH, SessionPartitionResult, ShareContext, ShareMember, StartedFetch, TopicIdPartition,
 };
@@ -40,16 +42,16 @@ pub(in crate::api) async fn handle(
     request: ShareFetchRequest,
     header: &RequestHeader,
 ) -> Result<EncodedResponse, Disconnect> {
-    let subject = RequestSubject { group: request.group_id.clone(), ..RequestSubject::default() };
+    let subject = RequestSubject { group: request.group_id.as_ref().map(|id| id.to_string()), ..RequestSubject::default() };
     let mut leases = Vec::new();
     let mut response = match fetch(context, request, header.api_version, &mut leases).await {
         Ok(response) => response,
-        Err(error) => ShareFetchResponse { error_code: error.code.code(), ..ShareFetchResponse::default() },
+        Err(error) => ShareFetchResponse::default().with_error_code(error.code.code()),
     };
     response.responses.retain(|topic| !topic.partitions.is_empty());
 
     let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-    let bytes = partitions.map(|partition| partition.records.len()).sum();
+    let bytes = partitions.map(record_bytes).sum();
     context.broker.activity.count_consumed(bytes);
     refusals::note::<ShareFetchRequest>(context, &subject, &response);
     if let Some(trace) = &context.trace {
@@ -63,10 +65,14 @@ pub(in crate::api) async fn handle(
     Ok(encoded.with_unsent_bytes(context.broker.fetch_bounds.hold(FetchSender::Consumer, bytes, leases)))
 }
 
+fn record_bytes(partition: &PartitionData) -> usize {
+    partition.records.as_ref().map_or(0, Bytes::len)
+}
+
 fn trace_records(trace: &RequestTrace, group: &str, response: &ShareFetchResponse) {
     for topic in &response.responses {
         let place = RequestPart { topic_id: topic.topic_id, ..RequestPart::group(group) };
-        for partition in topic.partitions.iter().filter(|partition| !partition.records.is_empty()) {
+        for partition in topic.partitions.iter().filter(|partition| record_bytes(partition) > 0) {
             trace.add_records(RequestPart { partition: Some(partition.partition_index), ..place });
         }
     }
@@ -79,7 +85,7 @@ async fn fetch(
     version: i16,
     leases: &mut Vec<Arc<BatchLease>>,
 ) -> Result<ShareFetchResponse, ApiError> {
-    let member = share::member(context, request.group_id.as_deref(), request.member_id.as_deref())?;
+    let member = share::member(context, request.group_id.as_ref().map(|id| id.as_str()), request.member_id.as_deref())?;
     if request.is_renew_ack {
         check_renewal(&request)?;
     }
@@ -173,7 +179,7 @@ fn take_acknowledged(request: &mut ShareFetchRequest) -> Vec<PartitionAcknowledg
         let topic_id = topic.topic_id;
         topic.partitions.iter_mut().map(move |partition| PartitionAcknowledgements {
             partition: (topic_id, partition.partition_index),
-            batches: std::mem::take(&mut partition.acknowledgement_batches),
+            batches: partition.acknowledgement_batches.drain(..).map(acknowledgement).collect(),
         })
     });
     partitions.collect()
@@ -184,7 +190,7 @@ async fn delay_response(context: &RequestContext, wait_ms: i32) {
     let clock = &context.broker.clock;
     let deadline_ms = clock.monotonic_ms() + i64::from(wait_ms);
     tokio::select! {
-        () = clock.sleep_to(deadline_ms) => {}
+        () = clock.sleep_until(deadline_ms) => {}
         () = context.broker.stopping.cancelled() => {}
     }
 }
@@ -267,30 +273,31 @@ fn response(
 
     let image = context.broker.metadata.image();
     let mut response = ShareFetchResponse::default();
+    let mut nodes = Vec::new();
     for (partition, must_include) in fetched.into_iter().zip(must_include) {
         if !must_include {
             continue;
         }
         count_fetched(context, &image, &partition);
         let error_code = partition.error.as_ref().map_or(0, |error| error.code.code());
-        let leader = share::leader(context, &image, partition.id, error_code, &mut response.node_endpoints);
+        let leader = share::leader(context, &image, partition.id, error_code, &mut nodes);
 
         let data = partition_entry(&mut response, partition.id);
         data.error_code = error_code;
-        data.current_leader = leader;
-        data.records = concatenate(partition.records);
+        data.current_leader = leader.map(current_leader).unwrap_or_default();
+        data.records = Some(concatenate(partition.records));
         data.acquired_records = partition
             .acquired
             .iter()
-            .map(|range| ShareAcquiredRecords {
-                first_offset: range.first,
-                last_offset: range.last,
-                delivery_count: range.delivery_count,
-                ..ShareAcquiredRecords::default()
+            .map(|range| {
+                AcquiredRecords::default()
+                    .with_first_offset(range.first)
+                    .with_last_offset(range.last)
+                    .with_delivery_count(range.delivery_count)
             })
             .collect();
     }
-    Ok(response)
+    Ok(response.with_node_endpoints(nodes.into_iter().map(node_endpoint).collect()))
 }
 
 fn count_fetched(context: &RequestContext, image: &MetadataImage, partition: &ShareFetched) {
@@ -319,11 +326,11 @@ fn concatenate(mut pieces: Vec<Bytes>) -> Bytes {
 fn partition_entry(
     response: &mut ShareFetchResponse,
     (topic_id, index): TopicIdPartition,
-) -> &mut ShareFetchPartitionData {
+) -> &mut PartitionData {
     let topics = &mut response.responses;
     let position = topics.iter().position(|topic| topic.topic_id == topic_id).unwrap_or(topics.len());
     if position == topics.len() {
-        topics.push(ShareFetchableTopicResponse { topic_id, ..ShareFetchableTopicResponse::default() });
+        topics.push(ShareFetchableTopicResponse::default().with_topic_id(topic_id));
     }
 
     let partitions = &mut topics[position].partitions;
@@ -332,8 +339,23 @@ fn partition_entry(
         .position(|partition| partition.partition_index == index)
         .unwrap_or(partitions.len());
     if position == partitions.len() {
-        partitions
-            .push(ShareFetchPartitionData { partition_index: index, ..ShareFetchPartitionData::default() });
+        partitions.push(PartitionData::default().with_partition_index(index));
     }
     &mut partitions[position]
+}
+
+fn acknowledgement(batch: AcknowledgementBatch) -> Acknowledgement {
+    Acknowledgement { first: batch.first_offset, last: batch.last_offset, types: batch.acknowledge_types }
+}
+
+fn current_leader(leader: CurrentLeader) -> LeaderIdAndEpoch {
+    LeaderIdAndEpoch::default().with_leader_id(leader.id).with_leader_epoch(leader.epoch)
+}
+
+fn node_endpoint(node: AdvertisedBroker) -> NodeEndpoint {
+    NodeEndpoint::default()
+        .with_node_id(node.id.into())
+        .with_host(node.host.into())
+        .with_port(node.port.into())
+        .with_rack(text::wire_optional(node.rack.as_ref()))
 }

@@ -4,11 +4,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use kafka_protocol::messages::TopicName;
+use kafka_protocol::protocol::Decodable as _;
 
-use super::streams_group_heartbeat::{check_enabled, wire_endpoint, wire_tasks};
-use super::streams_group_topology_description_update::stored_topology;
+use super::streams_group_heartbeat::check_enabled;
 use crate::api::context::{Disconnect, RequestContext};
-use crate::api::outcome;
+use crate::api::{outcome, text};
+use kafka_protocol::messages::streams_group_describe_response::TopologyDescription;
+use kafka_protocol::messages::streams_group_describe_response::{
+    Assignment, DescribedGroup, Member, Subtopology, Topology,
+};
+use kafka_protocol::messages::streams_group_describe_response::{Endpoint, KeyValue, TaskIds, TaskOffset, TopicInfo};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_coordinator::Decision;
 use klamm_coordinator::group::core::GroupCore;
@@ -16,12 +22,8 @@ use klamm_coordinator::group::streams::configured::InternalTopic;
 use klamm_coordinator::group::streams::describe::{
     StreamsGroupDescription, StreamsMemberDescription, SubtopologyDescription,
 };
-use klamm_coordinator::group::streams::tasks::{ChangelogOffsets, TasksByRole};
-use klamm_protocol::messages::streams_group_describe::{
-    Assignment, DescribedGroup, DescribedMember, DescribedSubtopology, DescribedTopology,
-};
-use klamm_protocol::messages::streams_group_heartbeat::{KeyValue, TaskOffset, TopicInfo};
-use klamm_protocol::messages::streams_group_topology_description_update::TopologyDescription;
+use klamm_coordinator::group::streams::streams_record::StreamsEndpoint;
+use klamm_coordinator::group::streams::tasks::{self, ChangelogOffsets, TasksByRole};
 use klamm_protocol::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 use klamm_security::acl::{Operation, ResourceType};
 
@@ -40,23 +42,21 @@ pub(in crate::api) async fn handle(
         let wants_operations = request.include_authorized_operations && described.is_ok();
         let authorized_operations =
             context.authorized_operations_if(wants_operations, ResourceType::Group, &group_id);
-        let assignor_name = described.is_ok().then(|| ASSIGNOR.to_owned());
+        let assignor_name = described.is_ok().then(|| ASSIGNOR.into());
         let wants_topology = version >= DESCRIPTIONS_FROM && request.include_topology_description;
         let (topology_description_status, topology_description) = match &described {
             Ok(description) if wants_topology => topology_description(description),
             Ok(_) | Err(_) => (NOT_REQUESTED, None),
         };
 
-        DescribedGroup {
-            group_id,
-            authorized_operations,
-            topology_description_status,
-            topology_description,
-            assignor_name,
-            ..group(described)
-        }
+        group(described)
+            .with_group_id(group_id)
+            .with_authorized_operations(authorized_operations)
+            .with_topology_description_status(topology_description_status)
+            .with_topology_description(topology_description)
+            .with_assignor_name(assignor_name)
     });
-    Ok(StreamsGroupDescribeResponse { groups: join_all(groups).await, ..Default::default() })
+    Ok(StreamsGroupDescribeResponse::default().with_groups(join_all(groups).await))
 }
 
 /// Only assignor of streams groups.
@@ -69,7 +69,8 @@ const NOT_STORED: i8 = 1;
 const AVAILABLE: i8 = 3;
 
 fn topology_description(group: &StreamsGroupDescription) -> (i8, Option<TopologyDescription>) {
-    let decode = |stored: &Bytes| stored_topology(stored.clone()).ok();
+    // It is stored as the request had it, and the response has the same layout.
+    let decode = |stored: &Bytes| TopologyDescription::decode(&mut stored.clone(), DESCRIPTIONS_FROM).ok();
     match group.topology_description.as_ref().and_then(decode) {
         Some(description) => (AVAILABLE, Some(description)),
         None => (NOT_STORED, None),
@@ -98,11 +99,9 @@ async fn describe(context: &RequestContext, group_id: &str) -> Result<StreamsGro
 
 fn group(described: Result<StreamsGroupDescription, ApiError>) -> DescribedGroup {
     let (error_code, error_message) = outcome::code_and_message(&described);
-    let group = DescribedGroup {
-        error_code,
-        error_message: error_message.map(|text| text.to_string()),
-        ..DescribedGroup::default()
-    };
+    let group = DescribedGroup::default()
+        .with_error_code(error_code)
+        .with_error_message(error_message);
     match described {
         Ok(description) => with_description(group, description),
         Err(_) => group,
@@ -110,94 +109,91 @@ fn group(described: Result<StreamsGroupDescription, ApiError>) -> DescribedGroup
 }
 
 fn with_description(group: DescribedGroup, description: StreamsGroupDescription) -> DescribedGroup {
-    let topology = DescribedTopology {
-        epoch: description.topology_epoch,
-        subtopologies: Some(description.subtopologies.iter().map(subtopology).collect()),
-        ..DescribedTopology::default()
-    };
-    DescribedGroup {
-        group_state: description.state.to_owned(),
-        group_epoch: description.epoch,
-        assignment_epoch: description.target_epoch,
-        topology: Some(topology),
-        members: description.members.into_iter().map(member).collect(),
-        ..group
-    }
+    let topology = Topology::default()
+        .with_epoch(description.topology_epoch)
+        .with_subtopologies(Some(description.subtopologies.iter().map(subtopology).collect()));
+    group
+        .with_group_state(description.state.to_owned())
+        .with_group_epoch(description.epoch)
+        .with_assignment_epoch(description.target_epoch)
+        .with_topology(Some(topology))
+        .with_members(description.members.into_iter().map(member).collect())
 }
 
-fn texts(names: &[Arc<str>]) -> Vec<String> {
-    names.iter().map(ToString::to_string).collect()
+fn topic_list(names: &[Arc<str>]) -> Vec<TopicName> {
+    names.iter().map(|name| text::wire_topic(name)).collect()
+}
+
+fn wire_tasks(tasks: &tasks::TaskIds) -> Vec<TaskIds> {
+    let of_subtopologies = tasks.iter().map(|(id, partitions)| {
+        TaskIds::default().with_subtopology_id(text::wire(id)).with_partitions(partitions.iter().copied().collect())
+    });
+    of_subtopologies.collect()
+}
+
+fn wire_endpoint(endpoint: &StreamsEndpoint) -> Endpoint {
+    Endpoint::default().with_host(text::wire(&endpoint.host)).with_port(endpoint.port)
 }
 
 fn pairs<'a>(pairs: impl Iterator<Item = (&'a Arc<str>, &'a Arc<str>)>) -> Vec<KeyValue> {
     pairs
-        .map(|(key, value)| KeyValue {
-            key: key.to_string(),
-            value: value.to_string(),
-            ..KeyValue::default()
-        })
+        .map(|(key, value)| KeyValue::default().with_key(key.to_string()).with_value(value.to_string()))
         .collect()
 }
 
 fn internal_topic(topic: &InternalTopic) -> TopicInfo {
-    TopicInfo {
-        name: topic.name.to_string(),
-        partitions: topic.partitions,
-        replication_factor: topic.replication_factor,
-        topic_configs: pairs(topic.configs.iter()),
-        ..TopicInfo::default()
-    }
+    TopicInfo::default()
+        .with_name(topic.name.to_string())
+        .with_partitions(topic.partitions)
+        .with_replication_factor(topic.replication_factor)
+        .with_topic_configs(pairs(topic.configs.iter()))
 }
 
-fn subtopology(description: &SubtopologyDescription) -> DescribedSubtopology {
-    DescribedSubtopology {
-        subtopology_id: description.id.to_string(),
-        source_topics: texts(&description.source_topics),
-        repartition_sink_topics: texts(&description.repartition_sink_topics),
-        state_changelog_topics: description.changelog_topics.iter().map(internal_topic).collect(),
-        repartition_source_topics: description.repartition_source_topics.iter().map(internal_topic).collect(),
-        ..DescribedSubtopology::default()
-    }
+fn subtopology(description: &SubtopologyDescription) -> Subtopology {
+    Subtopology::default()
+        .with_subtopology_id(description.id.to_string())
+        .with_source_topics(topic_list(&description.source_topics))
+        .with_repartition_sink_topics(topic_list(&description.repartition_sink_topics))
+        .with_state_changelog_topics(description.changelog_topics.iter().map(internal_topic).collect())
+        .with_repartition_source_topics(
+            description.repartition_source_topics.iter().map(internal_topic).collect(),
+        )
 }
 
 fn assignment(tasks: &TasksByRole) -> Assignment {
-    Assignment {
-        active_tasks: wire_tasks(&tasks.active),
-        standby_tasks: wire_tasks(&tasks.standby),
-        warmup_tasks: wire_tasks(&tasks.warmup),
-        ..Assignment::default()
-    }
+    Assignment::default()
+        .with_active_tasks(wire_tasks(&tasks.active))
+        .with_standby_tasks(wire_tasks(&tasks.standby))
+        .with_warmup_tasks(wire_tasks(&tasks.warmup))
 }
 
 fn task_offsets(offsets: &ChangelogOffsets) -> Vec<TaskOffset> {
     offsets
         .iter()
-        .map(|((id, partition), offset)| TaskOffset {
-            subtopology_id: id.to_string(),
-            partition: *partition,
-            offset: *offset,
-            ..TaskOffset::default()
+        .map(|((id, partition), offset)| {
+            TaskOffset::default()
+                .with_subtopology_id(id.to_string())
+                .with_partition(*partition)
+                .with_offset(*offset)
         })
         .collect()
 }
 
-fn member(member: StreamsMemberDescription) -> DescribedMember {
+fn member(member: StreamsMemberDescription) -> Member {
     let metadata = &member.metadata;
-    DescribedMember {
-        member_id: member.member_id.to_string(),
-        member_epoch: member.member_epoch,
-        instance_id: metadata.instance_id.as_ref().map(ToString::to_string),
-        rack_id: metadata.rack_id.as_ref().map(ToString::to_string),
-        client_id: metadata.client_id.to_string(),
-        client_host: metadata.client_host.to_string(),
-        topology_epoch: metadata.topology_epoch,
-        process_id: metadata.process_id.to_string(),
-        user_endpoint: metadata.user_endpoint.as_ref().map(wire_endpoint),
-        client_tags: pairs(metadata.client_tags.iter()),
-        task_offsets: task_offsets(&member.offsets.restored),
-        task_end_offsets: task_offsets(&member.offsets.end),
-        assignment: assignment(&member.assignment),
-        target_assignment: assignment(&member.target),
-        ..DescribedMember::default()
-    }
+    Member::default()
+        .with_member_id(member.member_id.to_string())
+        .with_member_epoch(member.member_epoch)
+        .with_instance_id(text::wire_optional(metadata.instance_id.as_ref()))
+        .with_rack_id(text::wire_optional(metadata.rack_id.as_ref()))
+        .with_client_id(metadata.client_id.to_string())
+        .with_client_host(metadata.client_host.to_string())
+        .with_topology_epoch(metadata.topology_epoch)
+        .with_process_id(metadata.process_id.to_string())
+        .with_user_endpoint(metadata.user_endpoint.as_ref().map(wire_endpoint))
+        .with_client_tags(pairs(metadata.client_tags.iter()))
+        .with_task_offsets(task_offsets(&member.offsets.restored))
+        .with_task_end_offsets(task_offsets(&member.offsets.end))
+        .with_assignment(assignment(&member.assignment))
+        .with_target_assignment(assignment(&member.target))
 }

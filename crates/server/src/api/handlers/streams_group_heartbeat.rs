@@ -7,9 +7,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kafka_protocol::messages::TopicName;
+
 use crate::api::context::{Disconnect, RequestContext};
 use crate::api::creation;
-use crate::api::outcome;
+use crate::api::{outcome, text};
+use kafka_protocol::messages::streams_group_heartbeat_request::{
+    CopartitionGroup, KeyValue, Subtopology, TaskIds, TaskOffset, TopicInfo, Topology,
+};
+use kafka_protocol::messages::streams_group_heartbeat_response::{self as response, 
+    EndpointToPartitions, Status as WireStatus, TopicPartition,
+};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::is_internal_topic;
 use klamm_coordinator::group::streams::configured::InternalTopic;
@@ -20,10 +28,6 @@ use klamm_coordinator::group::streams::streams_record;
 use klamm_coordinator::group::streams::tasks::{self, ChangelogOffsets, TasksByRole};
 use klamm_coordinator::group::streams::topology;
 use klamm_metadata::controller::topics::check_name;
-use klamm_protocol::messages::streams_group_heartbeat::{
-    CopartitionGroup, Endpoint, EndpointToPartitions, KeyValue, Status as WireStatus, Subtopology, TaskIds,
-    TaskOffset, TopicInfo, TopicPartition, Topology,
-};
 use klamm_protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 use klamm_security::acl::Operation;
 
@@ -45,8 +49,9 @@ pub(in crate::api) async fn handle(
     let result = send_to_coordinator(context, request, version).await;
 
     let (error_code, error_message) = outcome::code_and_message(&result);
-    let error_message = error_message.map(|text| text.to_string());
-    let response = StreamsGroupHeartbeatResponse { error_code, error_message, ..Default::default() };
+    let response = StreamsGroupHeartbeatResponse::default()
+        .with_error_code(error_code)
+        .with_error_message(error_message);
     let Ok(mut reply) = result else { return Ok(response) };
 
     create_missing_topics(context, &mut reply);
@@ -136,7 +141,7 @@ fn topic_names(topology: &Topology) -> impl Iterator<Item = &str> {
         let names = subtopology.source_topics.iter().chain(&subtopology.repartition_sink_topics);
         let internal =
             subtopology.repartition_source_topics.iter().chain(&subtopology.state_changelog_topics);
-        names.chain(internal.map(|topic| &topic.name)).map(String::as_str)
+        names.chain(internal.map(|topic| &topic.name)).map(|name| name.as_str())
     })
 }
 
@@ -201,6 +206,7 @@ fn check_changelogs(topology: &Topology) -> Result<(), ApiError> {
     match changelogs.find(|topic| topic.partitions != 0) {
         None => Ok(()),
         Some(TopicInfo { name, partitions, .. }) => {
+            let name = name.as_str();
             let text = format!(
                 "The changelog topic {name} must not have a number of partitions, which the broker decides, but it has {partitions}."
             );
@@ -209,12 +215,12 @@ fn check_changelogs(topology: &Topology) -> Result<(), ApiError> {
     }
 }
 
-fn shared(texts: Vec<String>) -> Vec<Arc<str>> {
-    texts.into_iter().map(Into::into).collect()
+fn topic_list(names: &[TopicName]) -> Vec<Arc<str>> {
+    names.iter().map(|name| text::shared(name)).collect()
 }
 
 fn pairs(pairs: Vec<KeyValue>) -> impl Iterator<Item = (Arc<str>, Arc<str>)> {
-    pairs.into_iter().map(|pair| (pair.key.into(), pair.value.into()))
+    pairs.into_iter().map(|pair| (text::shared(&pair.key), text::shared(&pair.value)))
 }
 
 /// Reads the offsets of tasks, each of which may occur only once.
@@ -222,7 +228,7 @@ fn offsets(sent: Option<Vec<TaskOffset>>) -> Result<Option<ChangelogOffsets>, Ap
     let Some(sent) = sent else { return Ok(None) };
     let mut offsets = ChangelogOffsets::new();
     for TaskOffset { subtopology_id, partition, offset, .. } in sent {
-        let task = (subtopology_id.into(), partition);
+        let task = (text::shared(&subtopology_id), partition);
         if offsets.contains_key(&task) {
             let text = format!(
                 "Task offsets contain a duplicate entry for subtopology {} and partition {partition}.",
@@ -250,19 +256,19 @@ fn heartbeat(
     };
     let user_endpoint = request
         .user_endpoint
-        .map(|endpoint| streams_record::StreamsEndpoint { host: endpoint.host.into(), port: endpoint.port });
+        .map(|endpoint| streams_record::StreamsEndpoint { host: text::shared(&endpoint.host), port: endpoint.port });
 
     Ok(StreamsHeartbeat {
-        group_id: request.group_id.into(),
-        member_id: request.member_id.into(),
+        group_id: text::shared(&request.group_id),
+        member_id: text::shared(&request.member_id),
         member_epoch: request.member_epoch,
         endpoint_epoch: request.endpoint_information_epoch,
-        instance_id: request.instance_id.map(Into::into),
-        rack_id: request.rack_id.map(Into::into),
+        instance_id: text::shared_optional(request.instance_id.as_ref()),
+        rack_id: text::shared_optional(request.rack_id.as_ref()),
         rebalance_timeout_ms: request.rebalance_timeout_ms,
         topology: request.topology.map(topology_of),
         owned,
-        process_id: request.process_id.map(Into::into),
+        process_id: text::shared_optional(request.process_id.as_ref()),
         user_endpoint,
         client_tags: request.client_tags.map(|tags| pairs(tags).collect()),
         restored_offsets: offsets(request.task_offsets)?,
@@ -277,7 +283,7 @@ fn heartbeat(
 fn task_ids(tasks: Vec<TaskIds>) -> tasks::TaskIds {
     let mut by_subtopology = tasks::TaskIds::new();
     for TaskIds { subtopology_id, partitions, .. } in tasks {
-        by_subtopology.entry(subtopology_id.into()).or_default().extend(partitions);
+        by_subtopology.entry(text::shared(&subtopology_id)).or_default().extend(partitions);
     }
     by_subtopology
 }
@@ -289,19 +295,19 @@ fn topology_of(topology: Topology) -> topology::Topology {
 
 fn subtopology_with_id(sent: Subtopology) -> (Arc<str>, topology::Subtopology) {
     let subtopology = topology::Subtopology {
-        source_topics: shared(sent.source_topics),
-        source_topic_regex: shared(sent.source_topic_regex),
+        source_topics: topic_list(&sent.source_topics),
+        source_topic_regex: sent.source_topic_regex.iter().map(|regex| text::shared(regex)).collect(),
         changelog_topics: sent.state_changelog_topics.into_iter().map(topic_info).collect(),
-        repartition_sink_topics: shared(sent.repartition_sink_topics),
+        repartition_sink_topics: topic_list(&sent.repartition_sink_topics),
         repartition_source_topics: sent.repartition_source_topics.into_iter().map(topic_info).collect(),
         copartition_groups: sent.copartition_groups.into_iter().map(copartition_group).collect(),
     };
-    (sent.subtopology_id.into(), subtopology)
+    (text::shared(&sent.subtopology_id), subtopology)
 }
 
 fn topic_info(topic: TopicInfo) -> topology::InternalTopicSpec {
     topology::InternalTopicSpec {
-        name: topic.name.into(),
+        name: text::shared(&topic.name),
         partitions: topic.partitions,
         replication_factor: topic.replication_factor,
         configs: pairs(topic.topic_configs).collect(),
@@ -338,44 +344,40 @@ fn add_failures(statuses: &mut [StreamsStatus], failed: &BTreeMap<Arc<str>, Stri
 }
 
 /// Converts tasks to the wire format.
-pub(in crate::api) fn wire_tasks(tasks: &tasks::TaskIds) -> Vec<TaskIds> {
+fn wire_tasks(tasks: &tasks::TaskIds) -> Vec<response::TaskIds> {
     tasks
         .iter()
-        .map(|(id, partitions)| TaskIds {
-            subtopology_id: id.to_string(),
-            partitions: partitions.iter().copied().collect(),
-            ..TaskIds::default()
+        .map(|(id, partitions)| {
+            response::TaskIds::default()
+                .with_subtopology_id(id.to_string())
+                .with_partitions(partitions.iter().copied().collect())
         })
         .collect()
 }
 
 /// Converts an endpoint to the wire format.
-pub(in crate::api) fn wire_endpoint(endpoint: &streams_record::StreamsEndpoint) -> Endpoint {
-    Endpoint { host: endpoint.host.to_string(), port: endpoint.port, ..Endpoint::default() }
+fn wire_endpoint(endpoint: &streams_record::StreamsEndpoint) -> response::Endpoint {
+    response::Endpoint::default().with_host(endpoint.host.to_string()).with_port(endpoint.port)
 }
 
 fn wire_partitions(partitions: PartitionsByTopicName) -> Vec<TopicPartition> {
     partitions
         .into_iter()
-        .map(|(topic, partitions)| TopicPartition {
-            topic: topic.to_string(),
-            partitions,
-            ..TopicPartition::default()
+        .map(|(topic, partitions)| {
+            TopicPartition::default().with_topic(topic.to_string()).with_partitions(partitions)
         })
         .collect()
 }
 
 fn wire_status(status: StreamsStatus) -> WireStatus {
-    WireStatus { status_code: status.code.id(), status_detail: status.detail, ..WireStatus::default() }
+    WireStatus::default().with_status_code(status.code.id()).with_status_detail(status.detail)
 }
 
 fn wire_endpoint_partitions(partitions: EndpointPartitions) -> EndpointToPartitions {
-    EndpointToPartitions {
-        user_endpoint: wire_endpoint(&partitions.endpoint),
-        active_partitions: wire_partitions(partitions.active),
-        standby_partitions: wire_partitions(partitions.standby),
-        ..EndpointToPartitions::default()
-    }
+    EndpointToPartitions::default()
+        .with_user_endpoint(wire_endpoint(&partitions.endpoint))
+        .with_active_partitions(wire_partitions(partitions.active))
+        .with_standby_partitions(wire_partitions(partitions.standby))
 }
 
 fn with_reply(
@@ -383,21 +385,19 @@ fn with_reply(
     reply: StreamsHeartbeatResult,
 ) -> StreamsGroupHeartbeatResponse {
     let tasks = reply.tasks.as_ref();
-    StreamsGroupHeartbeatResponse {
-        member_id: reply.member_id.to_string(),
-        member_epoch: reply.member_epoch,
-        heartbeat_interval_ms: reply.heartbeat_interval_ms,
-        task_offset_interval_ms: reply.task_offset_interval_ms,
-        acceptable_recovery_lag: reply.acceptable_recovery_lag,
-        topology_description_required: reply.wants_description,
-        status: Some(reply.statuses.into_iter().map(wire_status).collect()),
-        active_tasks: tasks.map(|tasks| wire_tasks(&tasks.active)),
-        standby_tasks: tasks.map(|tasks| wire_tasks(&tasks.standby)),
-        warmup_tasks: tasks.map(|tasks| wire_tasks(&tasks.warmup)),
-        endpoint_information_epoch: reply.endpoint_epoch,
-        partitions_by_user_endpoint: reply
-            .endpoints
-            .map(|endpoints| endpoints.into_iter().map(wire_endpoint_partitions).collect()),
-        ..response
-    }
+    response
+        .with_member_id(reply.member_id.to_string())
+        .with_member_epoch(reply.member_epoch)
+        .with_heartbeat_interval_ms(reply.heartbeat_interval_ms)
+        .with_task_offset_interval_ms(reply.task_offset_interval_ms)
+        .with_acceptable_recovery_lag(reply.acceptable_recovery_lag)
+        .with_topology_description_required(reply.wants_description)
+        .with_status(Some(reply.statuses.into_iter().map(wire_status).collect()))
+        .with_active_tasks(tasks.map(|tasks| wire_tasks(&tasks.active)))
+        .with_standby_tasks(tasks.map(|tasks| wire_tasks(&tasks.standby)))
+        .with_warmup_tasks(tasks.map(|tasks| wire_tasks(&tasks.warmup)))
+        .with_endpoint_information_epoch(reply.endpoint_epoch)
+        .with_partitions_by_user_endpoint(
+            reply.endpoints.map(|endpoints| endpoints.into_iter().map(wire_endpoint_partitions).collect()),
+        )
 }

@@ -2,23 +2,23 @@
 //!
 //! Members are asked for it only if `group.streams.topology.description.plugin.class` names a store.
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
+use kafka_protocol::protocol::Encodable as _;
 
 use super::streams_group_heartbeat::check_enabled;
 use crate::api::context::{Disconnect, RequestContext};
-use klamm_base::error::{ApiError, ErrorCode, STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED, wire_code};
+use kafka_protocol::messages::streams_group_topology_description_update_request::TopologyDescription;
+use klamm_base::error::{ApiError, ErrorCode, wire_code};
 use klamm_coordinator::group::streams::topology_description::DescribeTopology;
-use klamm_protocol::messages::streams_group_topology_description_update::TopologyDescription;
 use klamm_protocol::messages::{
     StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse,
 };
-use klamm_protocol::wire::{DecodeError, WireField as _, WireFormat};
 use klamm_security::acl::Operation;
 
 /// Maximum size of an encoded description. It is kept in memory; that of a large application has some 100 KB.
 const DESCRIPTION_BYTES_MAX: usize = 4 << 20;
 /// Encoding in which descriptions are kept.
-const STORED: WireFormat = WireFormat { version: 0, flexible: true };
+const STORED_VERSION: i16 = 0;
 
 const SOURCE: i8 = 1;
 const PROCESSOR: i8 = 2;
@@ -30,11 +30,9 @@ pub(in crate::api) async fn handle(
     _version: i16,
 ) -> Result<StreamsGroupTopologyDescriptionUpdateResponse, Disconnect> {
     let updated = update(context, request).await;
-    Ok(StreamsGroupTopologyDescriptionUpdateResponse {
-        error_code: wire_code(&updated),
-        error_message: updated.err().and_then(|error| error.message),
-        ..StreamsGroupTopologyDescriptionUpdateResponse::default()
-    })
+    Ok(StreamsGroupTopologyDescriptionUpdateResponse::default()
+        .with_error_code(wire_code(&updated))
+        .with_error_message(updated.err().and_then(|error| error.message)))
 }
 
 async fn update(
@@ -49,7 +47,7 @@ async fn update(
         let text = "The broker has no streams group topology description plugin configured.";
         return refuse(ErrorCode::UnsupportedVersion, text);
     }
-    for (value, name) in [(&request.member_id, "MemberId"), (&request.group_id, "GroupId")] {
+    for (value, name) in [(&request.member_id, "MemberId"), (&request.group_id.0, "GroupId")] {
         if value.trim().is_empty() {
             return refuse(ErrorCode::InvalidRequest, &format!("{name} can't be empty."));
         }
@@ -57,10 +55,10 @@ async fn update(
     check(&request.topology_description)?;
 
     let mut description = BytesMut::new();
-    let encoded = request.topology_description.write(&mut description, STORED);
+    let encoded = request.topology_description.encode(&mut description, STORED_VERSION);
     if encoded.is_err() || description.len() > DESCRIPTION_BYTES_MAX {
         let text = format!("The description of the topology is larger than {DESCRIPTION_BYTES_MAX} bytes.");
-        return refuse(STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED, &text);
+        return refuse(ErrorCode::StreamsTopologyDescriptionUpdateFailed, &text);
     }
 
     let groups = &context.broker.groups;
@@ -89,9 +87,4 @@ fn check(description: &TopologyDescription) -> Result<(), ApiError> {
         }
     }
     Ok(())
-}
-
-/// Reads a stored description.
-pub(in crate::api) fn stored_topology(mut stored: Bytes) -> Result<TopologyDescription, DecodeError> {
-    TopologyDescription::read(&mut stored, STORED)
 }

@@ -11,18 +11,20 @@ use super::offset_commit::CheckedCommitTopics;
 use crate::api::context::{Disconnect, RequestContext};
 use crate::api::text;
 use crate::api::transactional::{self, TransactionSupport};
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::offset_commit_response::OffsetCommitResponseTopic;
+use kafka_protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequestTopic;
+use kafka_protocol::messages::txn_offset_commit_response::{
+    TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, TopicPartition};
 use klamm_coordinator::group::core::GroupCore;
 use klamm_coordinator::group::offsets::{CommitOffsets, CommittedTopic, TopicOutcome};
 use klamm_coordinator::group::transactions::{CommitTransactionalOffsets, TransactionalCommit};
 use klamm_coordinator::transaction::core::ProducerIdAndEpoch;
-use klamm_protocol::messages::offset_commit::{
-    OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponseTopic,
-};
-use klamm_protocol::messages::txn_offset_commit::{
-    TxnOffsetCommitRequestTopic, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
-};
 use klamm_protocol::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 use klamm_security::acl::Operation;
 
@@ -59,7 +61,7 @@ pub(in crate::api) async fn handle(
     };
 
     let topics = checked.into_response(committed).into_iter().map(from_offset_commit_topic).collect();
-    Ok(TxnOffsetCommitResponse { topics, ..TxnOffsetCommitResponse::default() })
+    Ok(TxnOffsetCommitResponse::default().with_topics(topics))
 }
 
 async fn commit(
@@ -129,31 +131,27 @@ async fn verify(
 
 /// Converts a topic to the form of OffsetCommit, whose checks this API shares.
 fn to_offset_commit_topic(topic: TxnOffsetCommitRequestTopic) -> OffsetCommitRequestTopic {
-    let partitions = topic.partitions.into_iter().map(|partition| OffsetCommitRequestPartition {
-        partition_index: partition.partition_index,
-        committed_offset: partition.committed_offset,
-        committed_leader_epoch: partition.committed_leader_epoch,
-        committed_metadata: partition.committed_metadata,
-        ..OffsetCommitRequestPartition::default()
+    let partitions = topic.partitions.into_iter().map(|partition| {
+        OffsetCommitRequestPartition::default()
+            .with_partition_index(partition.partition_index)
+            .with_committed_offset(partition.committed_offset)
+            .with_committed_leader_epoch(partition.committed_leader_epoch)
+            .with_committed_metadata(partition.committed_metadata)
     });
-    OffsetCommitRequestTopic {
-        name: topic.name,
-        topic_id: topic.topic_id,
-        partitions: partitions.collect(),
-        ..OffsetCommitRequestTopic::default()
-    }
+    OffsetCommitRequestTopic::default()
+        .with_name(topic.name)
+        .with_topic_id(topic.topic_id)
+        .with_partitions(partitions.collect())
 }
 
 fn from_offset_commit_topic(topic: OffsetCommitResponseTopic) -> TxnOffsetCommitResponseTopic {
-    let partitions = topic.partitions.into_iter().map(|partition| TxnOffsetCommitResponsePartition {
-        partition_index: partition.partition_index,
-        error_code: partition.error_code,
-        ..TxnOffsetCommitResponsePartition::default()
+    let partitions = topic.partitions.into_iter().map(|partition| {
+        TxnOffsetCommitResponsePartition::default()
+            .with_partition_index(partition.partition_index)
+            .with_error_code(partition.error_code)
     });
-    TxnOffsetCommitResponseTopic {
-        name: topic.name,
-        topic_id: topic.topic_id,
-        partitions: partitions.collect(),
-        ..TxnOffsetCommitResponseTopic::default()
-    }
+    TxnOffsetCommitResponseTopic::default()
+        .with_name(topic.name)
+        .with_topic_id(topic.topic_id)
+        .with_partitions(partitions.collect())
 }

@@ -20,9 +20,7 @@ pub(in crate::api) async fn handle(
         }
         Err(code) => Err(ApiError::from(code)),
     };
-    Ok(UnregisterControllerResponse {
-        error_code: wire_code(&removed),
-        error_message: removed.err().and_then(|error| error.message),
-        ..UnregisterControllerResponse::default()
-    })
+    Ok(UnregisterControllerResponse::default()
+        .with_error_code(wire_code(&removed))
+        .with_error_message(removed.err().and_then(|error| error.message)))
 }

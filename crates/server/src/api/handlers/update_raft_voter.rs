@@ -96,7 +96,7 @@ async fn probe_new_address(context: &RequestContext, voter: &Voter) -> Result<()
         ..PeerOptions::new("raft-client", context.broker.clock.clone())
     };
     if let Err(error) = Tcp.connect(&address, &options).await {
-        klamm_base::warn!(voter = voter.key.id, %address, %error, "cannot reach the new address of a voter: check its --advertise");
+        tracing::warn!(voter = voter.key.id, %address, %error, "cannot reach the new address of a voter: check its --advertise");
         return Err(ErrorCode::RequestTimedOut);
     }
     Ok(())

@@ -4,11 +4,12 @@
 
 use crate::api::context::{Disconnect, RequestContext};
 use crate::api::share_state::{for_each_partition, if_allowed, outcome};
+use kafka_protocol::messages::write_share_group_state_request::{
+    PartitionData, StateBatch as WriteStateBatch,
+};
+use kafka_protocol::messages::write_share_group_state_response::{PartitionResult, WriteStateResult};
 use klamm_base::error::ApiError;
 use klamm_coordinator::share_state::types::{StateBatch, StateUpdate};
-use klamm_protocol::messages::write_share_group_state::{
-    WriteStateBatch, WriteStatePartition, WriteStatePartitionResult, WriteStateResult,
-};
 use klamm_protocol::messages::{WriteShareGroupStateRequest, WriteShareGroupStateResponse};
 use klamm_security::acl::Operation;
 
@@ -18,7 +19,7 @@ pub(in crate::api) async fn handle(
     _version: i16,
 ) -> Result<WriteShareGroupStateResponse, Disconnect> {
     let topics = request.topics.into_iter().map(|topic| (topic.topic_id, topic.partitions)).collect();
-    let index_of = |data: &WriteStatePartition| data.partition;
+    let index_of = |data: &PartitionData| data.partition;
     let shares = &context.broker.share_state;
     let allowed = &context.check_cluster(Operation::ClusterAction).map_err(ApiError::from);
 
@@ -27,19 +28,20 @@ pub(in crate::api) async fn handle(
             let partition = share_partition.partition;
             let result = if_allowed(allowed, shares.write(&share_partition, state_update(data))).await;
             let (error_code, error_message) = outcome(&result);
-            WriteStatePartitionResult { partition, error_code, error_message, ..Default::default() }
+            PartitionResult::default()
+                .with_partition(partition)
+                .with_error_code(error_code)
+                .with_error_message(error_message)
         })
         .await;
 
-    let results = results.into_iter().map(|(topic_id, partitions)| WriteStateResult {
-        topic_id,
-        partitions,
-        ..Default::default()
+    let results = results.into_iter().map(|(topic_id, partitions)| {
+        WriteStateResult::default().with_topic_id(topic_id).with_partitions(partitions)
     });
-    Ok(WriteShareGroupStateResponse { results: results.collect(), ..Default::default() })
+    Ok(WriteShareGroupStateResponse::default().with_results(results.collect()))
 }
 
-fn state_update(data: WriteStatePartition) -> StateUpdate {
+fn state_update(data: PartitionData) -> StateUpdate {
     StateUpdate {
         state_epoch: data.state_epoch,
         leader_epoch: data.leader_epoch,

@@ -11,13 +11,13 @@ use futures_util::future::join_all;
 
 use crate::api::context::{Disconnect, RequestContext};
 use crate::api::text;
+use kafka_protocol::messages::write_txn_markers_request::WritableTxnMarker;
+use kafka_protocol::messages::write_txn_markers_response::{
+    WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
+};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TopicPartition;
 use klamm_log::TransactionMarker;
-use klamm_protocol::messages::write_txn_markers::{
-    WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
-    WritableTxnMarkerTopicResult,
-};
 use klamm_protocol::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use klamm_security::acl::Operation;
 
@@ -27,7 +27,7 @@ pub(in crate::api) async fn handle(
     _version: i16,
 ) -> Result<WriteTxnMarkersResponse, Disconnect> {
     let markers = request.markers.into_iter().map(|marker| write(context, marker));
-    Ok(WriteTxnMarkersResponse { markers: join_all(markers).await, ..WriteTxnMarkersResponse::default() })
+    Ok(WriteTxnMarkersResponse::default().with_markers(join_all(markers).await))
 }
 
 /// Writes one marker to all its partitions concurrently.
@@ -54,25 +54,19 @@ async fn write(context: &RequestContext, request: WritableTxnMarker) -> Writable
                     Ok(writing) => writing.await,
                     Err(code) => Err(code),
                 };
-                WritableTxnMarkerPartitionResult {
-                    partition_index: index,
-                    error_code: text::wire_error(written.err().map(coordinator_error)),
-                    ..WritableTxnMarkerPartitionResult::default()
-                }
+                WritableTxnMarkerPartitionResult::default()
+                    .with_partition_index(index)
+                    .with_error_code(text::wire_error(written.err().map(coordinator_error)))
             }
         });
-        WritableTxnMarkerTopicResult {
-            partitions: join_all(partitions).await,
-            name: topic.name,
-            ..WritableTxnMarkerTopicResult::default()
-        }
+        WritableTxnMarkerTopicResult::default()
+            .with_partitions(join_all(partitions).await)
+            .with_name(topic.name)
     });
 
-    WritableTxnMarkerResult {
-        producer_id: request.producer_id,
-        topics: join_all(topics).await,
-        ..WritableTxnMarkerResult::default()
-    }
+    WritableTxnMarkerResult::default()
+        .with_producer_id(request.producer_id)
+        .with_topics(join_all(topics).await)
 }
 
 /// Replaces codes of a group coordinator, which a transaction coordinator does not expect.

@@ -6,7 +6,6 @@ use std::net::Ipv4Addr;
 use super::forwarding::{self, ForwardedClient};
 use crate::node::BrokerHandles;
 use crate::node::failure_log::ClientFailureKind;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use klamm_client::admin::topics;
@@ -76,7 +75,7 @@ pub(crate) async fn create_named(
                 if let Some(more) =
                     broker.logins.failures.count(ClientFailureKind::TopicCreation, address, now_ms)
                 {
-                    klamm_base::warn!(topic = %name, %error, more, "cannot create topic on first use");
+                    tracing::warn!(topic = %name, %error, more, "cannot create topic on first use");
                 }
                 failed.insert((*name).to_owned(), error);
             }

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use crate::node::BrokerHandles;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::NodeId;
 use klamm_client::{ActiveController, Address, PeerOptions, is_refused};
 use klamm_metadata::controller::brokers;
@@ -58,7 +57,7 @@ async fn fence_if_gone(broker: &BrokerHandles, id: NodeId, epoch: i64) {
         return;
     }
 
-    klamm_base::info!(broker = id, "broker process has exited, fencing broker");
+    tracing::info!(broker = id, "broker process has exited, fencing broker");
     // An error means that this node is no longer the active controller.
     let _ = broker.metadata.decide(move |context| brokers::listener_closed(context, id, epoch)).await;
 }
@@ -69,7 +68,7 @@ async fn has_exited(addresses: &[Address], options: &PeerOptions) -> bool {
     if all_refuse(addresses, options).await {
         return true;
     }
-    options.clock.sleep_to(again_ms).await;
+    options.clock.sleep_until(again_ms).await;
     all_refuse(addresses, options).await
 }
 

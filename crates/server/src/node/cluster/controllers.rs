@@ -8,7 +8,7 @@ use kafka_protocol::messages::controller_registration_request::{Feature, Listene
 use kafka_protocol::protocol::StrBytes;
 
 use super::retirement;
-use klamm_base::clock::{Clock, MonotonicClock as _};
+use klamm_base::clock::Clock;
 use klamm_client::ControllerChannel;
 use klamm_metadata::{MetadataHandle, MetadataImage};
 
@@ -41,9 +41,9 @@ pub(crate) async fn keep_registered(
             Ok(response) => {
                 let code = response.error_code;
                 let message = response.error_message;
-                klamm_base::warn!(code, ?message, "cannot register controller");
+                tracing::warn!(code, ?message, "cannot register controller");
             }
-            Err(error) => klamm_base::warn!(%error, "cannot register controller"),
+            Err(error) => tracing::warn!(%error, "cannot register controller"),
         }
 
         // The registration arrives through the metadata log.

@@ -13,7 +13,7 @@ use super::listener_names::ListenerNames;
 use super::vote;
 use crate::node::StartError;
 use crate::node::security::outbound;
-use klamm_base::clock::{Clock, MonotonicClock as _};
+use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{LeaderEpoch, NodeId};
 use klamm_client::admin::members::{FETCHES_WITHIN_MS, QuorumMembers};
@@ -174,7 +174,7 @@ pub async fn check_node_secret(
         // is final.
         let text = format!("{error}. {SAME_SECURITY}");
         if !text.contains("Authentication failed") {
-            klamm_base::warn!("{text}");
+            tracing::warn!("{text}");
             return Ok(());
         }
         refusal = Some(text);
@@ -269,7 +269,7 @@ pub async fn warn_if_unreachable(
         Box::pin(async move { cluster_id(std::slice::from_ref(controller), config, clock).await.ok_or(()) })
     });
     if futures_util::future::select_ok(probes).await.is_err() {
-        klamm_base::warn!(
+        tracing::warn!(
             ?controllers,
             "no controller answers at the address that the cluster reports: check their --advertise"
         );
@@ -330,7 +330,7 @@ pub async fn find(
         if !has_warned {
             let advice =
                 if problems.iter().any(|problem| problem.is_refusal) { SAME_SECURITY } else { FIRST_NODE };
-            klamm_base::warn!("waiting for the cluster: {problem}. {advice}");
+            tracing::warn!("waiting for the cluster: {problem}. {advice}");
             has_warned = true;
         }
         clock.sleep_for(ROUND_MS).await;

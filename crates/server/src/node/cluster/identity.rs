@@ -10,7 +10,7 @@ use tokio::sync::SetOnce;
 
 use super::discovery;
 use crate::node::BrokerHandles;
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::MonotonicMs;
 use klamm_base::error::StorageError;
 
 /// Time for which a call of the other cluster counts. Its leader repeats it every second or so.
@@ -112,7 +112,7 @@ impl BrokerHandles {
                     id.escape_debug()
                 );
                 if !is_first && self.identity_conflict().is_none() {
-                    klamm_base::error!(reason = cause, "this node stays a cluster of its own");
+                    tracing::error!(reason = cause, "this node stays a cluster of its own");
                     break;
                 }
                 self.refuse_clients(&cause);
@@ -134,7 +134,7 @@ impl BrokerHandles {
         self.identity.until_ms.store((self.clock.monotonic_ms() + CALLED_MS).get(), Ordering::Release);
 
         if is_first {
-            klamm_base::error!(reason = conflict, "refusing clients");
+            tracing::error!(reason = conflict, "refusing clients");
         }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::error::explain::unclean_election;
 use klamm_base::types::NodeId;
 use klamm_config::listener::host_port;
@@ -32,7 +32,7 @@ pub(crate) async fn run(metadata: Arc<MetadataHandle>, clock: Clock) {
                 "Start these brokers with their original data. {}",
                 unclean_election(&any_address(&image))
             );
-            klamm_base::error!(partitions = %ShortList(&lasting), ?brokers, advice, "partitions have no leader");
+            tracing::error!(partitions = %ShortList(&lasting), ?brokers, advice, "partitions have no leader");
             logged = lasting;
             repeat_at_ms = now_ms + REPEAT_MS;
         }

@@ -9,7 +9,7 @@ use super::vote::NodeIdClaim;
 use super::{listener_names, reachability, retirement};
 use crate::node::BrokerHandles;
 use crate::node::{StartError, disk_watch, problems};
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::types::NodeId;
 use klamm_client::ControllerChannel;
 use klamm_metadata::command::BrokerRegistrationCommand;
@@ -195,7 +195,7 @@ pub async fn wait_until_unfenced(
     let endpoints = &handles.metadata.registration().endpoints;
     let missing = listener_names::missing(&handles.metadata.image(), handles.node_id, endpoints);
     for finding in missing.into_iter().chain(problems::unenforced_acls(handles)) {
-        klamm_base::warn!("{} {}", finding.problem.cause, finding.problem.fix);
+        tracing::warn!("{} {}", finding.problem.cause, finding.problem.fix);
     }
 
     claim.take_vote(&handles.metadata);
@@ -206,7 +206,7 @@ pub async fn wait_until_unfenced(
     tokio::select! {
         () = handles.replicas.directories_reported() => {}
         () = clock.sleep_for(REPLICA_DIRECTORIES_MS) => {
-            klamm_base::warn!("controller does not know all replica directories yet");
+            tracing::warn!("controller does not know all replica directories yet");
         }
     }
 
@@ -224,7 +224,7 @@ pub async fn wait_until_voter(handles: &BrokerHandles) {
     let deadline_ms = clock.monotonic_ms() + TIMEOUT_MS;
     while handles.metadata.quorum().is_joining() {
         if clock.monotonic_ms() >= deadline_ms {
-            return klamm_base::warn!(
+            return tracing::warn!(
                 "this node is not a voter yet: check that the active controller can reach it"
             );
         }
@@ -254,16 +254,16 @@ pub async fn move_leaderships(handles: &BrokerHandles, lifecycle: &BrokerLifecyc
     // When all brokers stop together, none is left to take over.
     let is_last = |image: &MetadataImage| !has_others(image, handles.node_id);
     tokio::select! {
-        () = lifecycle.controlled_shutdown() => klamm_base::info!("transferred leadership to other brokers"),
+        () = lifecycle.controlled_shutdown() => tracing::info!("transferred leadership to other brokers"),
         is_last = handles.metadata.wait_until(clock, CONTROLLED_SHUTDOWN_MS, is_last) => {
             if is_last {
-                klamm_base::info!("no other broker can take over");
+                tracing::info!("no other broker can take over");
             } else {
-                klamm_base::warn!("leadership transfer timed out");
+                tracing::warn!("leadership transfer timed out");
             }
         }
         () = controller_lost(clock, lifecycle, config.broker_heartbeat_interval_ms.into()) => {
-            klamm_base::warn!("no controller available to transfer leadership");
+            tracing::warn!("no controller available to transfer leadership");
         }
     }
 
@@ -295,6 +295,6 @@ async fn controller_lost(clock: &Clock, lifecycle: &BrokerLifecycle, interval_ms
         if clock.monotonic_ms() >= since_ms + timeout_ms {
             return;
         }
-        clock.sleep_to(since_ms + timeout_ms).await;
+        clock.sleep_until(since_ms + timeout_ms).await;
     }
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use super::{discovery, retirement, vote};
 use crate::node::{BrokerHandles, StartError};
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::LeaderEpoch;
 use klamm_client::Address;
 use klamm_quorum::{QuorumLeadership, ReplicaKey, RoleName, other_voters};
@@ -17,7 +16,7 @@ const POLL_MS: i64 = 1_000;
 pub async fn displaced(handles: &BrokerHandles) -> StartError {
     let config = handles.metadata.broker_config();
     let address = wait_for_other_leader(handles).await;
-    klamm_base::warn!(%address, "the active controller has this node.id: waiting for it to stop");
+    tracing::warn!(%address, "the active controller has this node.id: waiting for it to stop");
     handles.clock.sleep_for(config.initial_broker_registration_timeout_ms.into()).await;
 
     let address = wait_for_other_leader(handles).await;

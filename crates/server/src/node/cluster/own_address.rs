@@ -61,9 +61,7 @@ impl OtherControllers {
     pub fn own_host(&self) -> Option<String> {
         let host = self.routed_source_address(source_towards).or_else(any_address);
         if host.is_none() {
-            klamm_base::warn!(
-                "cannot find the address of this machine, other nodes need --advertise HOST:PORT"
-            );
+            tracing::warn!("cannot find the address of this machine, other nodes need --advertise HOST:PORT");
         }
         host.map(|address| address.to_string())
     }
@@ -157,7 +155,7 @@ impl MissingRoute {
     pub fn wait(&self, cancel: &CancellationToken) -> Result<(), StartError> {
         let began = Instant::now();
         let hosts = [&self.others.configured[..], &self.others.remote].concat().join(", ");
-        klamm_base::warn!(hosts, "waiting for a route to the other nodes");
+        tracing::warn!(hosts, "waiting for a route to the other nodes");
 
         while !cancel.is_cancelled() && !self.others.have_route() {
             if began.elapsed() >= self.timeout {
@@ -165,7 +163,7 @@ impl MissingRoute {
                     "this machine has no route to {hosts}: check its network, or set --advertise HOST:PORT"
                 );
                 let Some(address) = any_address() else { return Err(StartError::Join(problem)) };
-                klamm_base::warn!(advertised = %address, "{problem}");
+                tracing::warn!(advertised = %address, "{problem}");
                 break;
             }
             std::thread::sleep(POLL);
@@ -183,7 +181,7 @@ pub async fn wait_until_confirmed(handles: &BrokerHandles) {
 
     let former = || former_host(&metadata.quorum().stored_voters()?, key, &endpoint.host);
     while !metadata.wait_until(&handles.clock, WARN_EVERY_MS, |_| former().is_none()).await {
-        klamm_base::warn!(
+        tracing::warn!(
             new = %endpoint.host,
             former = former().unwrap_or_default(),
             "not serving until the active controller reaches this node's new address: check the network, or set --advertise HOST:PORT"

@@ -10,7 +10,6 @@ use super::discovery;
 use crate::node::BrokerHandles;
 use klamm_activity::Query;
 use klamm_activity::problems::{ClassifiedProblem, Names, ProblemKind};
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::types::NodeId;
 use klamm_client::ClientError;
 use klamm_client::admin::nodes::{activity_request, reported};
@@ -59,7 +58,7 @@ pub(super) async fn run(handles: Arc<BrokerHandles>) {
         if previous.is_none()
             && let Some(ClassifiedProblem { problem, .. }) = current
         {
-            klamm_base::warn!("{} {}", problem.cause, problem.fix);
+            tracing::warn!("{} {}", problem.cause, problem.fix);
         }
     }
 }

@@ -123,7 +123,7 @@ pub(super) async fn retire_for(
     let reason = refusal(directory, &cause);
     let write = move || private::replace_file(&path, format!("{cause}\n").as_bytes());
     if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
-        klamm_base::error!(%error, "cannot mark the data directory as retired");
+        tracing::error!(%error, "cannot mark the data directory as retired");
     }
 
     // Only the first reason counts.

@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::TimestampMs;
-use klamm_base::{info, warn};
 use klamm_coordinator::group::streams::configured::InternalTopic;
+use tracing::{info, warn};
 
 /// Maximum number of stored failures (`topicErrorCacheCapacity`).
 const FAILURES_MAX: usize = 1_000;

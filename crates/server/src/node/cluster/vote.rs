@@ -10,7 +10,6 @@ use super::{other_leader, retirement};
 use crate::node::security::controller_access;
 use crate::node::{BrokerHandles, StartError};
 use klamm_activity::problems::{ClassifiedProblem, ProblemKind};
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::StorageError;
 use klamm_base::types::NodeId;
 use klamm_client::admin::members::QuorumMembers;
@@ -235,7 +234,7 @@ async fn await_stop_of_other(handles: &BrokerHandles) -> Result<(), StartError> 
 
         if is_running == Some(true) && !has_warned {
             has_warned = true;
-            klamm_base::warn!("another controller votes under this node.id: waiting for it to stop");
+            tracing::warn!("another controller votes under this node.id: waiting for it to stop");
         }
         clock.sleep_for(POLL_MS).await;
     }

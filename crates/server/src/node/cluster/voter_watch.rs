@@ -6,7 +6,6 @@ use std::sync::Arc;
 use super::vote;
 use crate::node::BrokerHandles;
 use klamm_activity::problems::{ClassifiedProblem, ProblemKind};
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::NodeId;
 use klamm_client::admin::members::QuorumMembers;
@@ -96,7 +95,7 @@ pub(super) async fn run(handles: Arc<BrokerHandles>) {
             // More attempts would keep the alert about denied requests firing.
             Err(MembersUnknown::Denied) => {
                 *watched.lock() = WatchedVoters::default();
-                return klamm_base::warn!(
+                return tracing::warn!(
                     "cannot report controllers that are down: this node needs DESCRIBE on the cluster"
                 );
             }

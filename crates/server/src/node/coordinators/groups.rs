@@ -185,7 +185,7 @@ fn set_group_timeouts(
     if let Some(values) = values {
         let (values, problems) = GroupConfig::adapt(values, config);
         for error in problems {
-            klamm_base::warn!(group = &**group_id, %error, "invalid group configuration");
+            tracing::warn!(group = &**group_id, %error, "invalid group configuration");
         }
         resolved = GroupConfig::resolve(&values, config).ok();
     }

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use crate::node::cluster::peers::BrokerPeers;
+use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+use crate::node::wire_text::text;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, NodeId, ProducerId, TopicPartition};
 use klamm_client::Outbox;
@@ -14,7 +16,6 @@ use klamm_coordinator::group::coordinator::GroupCoordinator;
 use klamm_coordinator::transaction::markers::{MarkerSink, WrittenMarker};
 use klamm_log::{AppendOrigin, LogManager, TransactionMarker, WriteBatch};
 use klamm_metadata::{MetadataHandle, MetadataImage};
-use klamm_protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
 use klamm_protocol::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
 /// Versions between brokers.
@@ -146,7 +147,7 @@ async fn send(
             });
         }
         Err(error) => {
-            klamm_base::warn!(broker = id, markers = remotes.len(), %error, "cannot send transaction markers, retrying");
+            tracing::warn!(broker = id, markers = remotes.len(), %error, "cannot send transaction markers, retrying");
             report_results(remotes, |_| Err(ErrorCode::NetworkException));
         }
     }
@@ -169,23 +170,21 @@ fn markers_request(remotes: &[RemoteMarker]) -> WriteTxnMarkersRequest {
     }
 
     let markers = markers.into_iter().map(|(marker, topics)| {
-        let topics = topics.into_iter().map(|(name, partition_indexes)| WritableTxnMarkerTopic {
-            name: name.to_string(),
-            partition_indexes,
-            ..WritableTxnMarkerTopic::default()
+        let topics = topics.into_iter().map(|(name, partition_indexes)| {
+            WritableTxnMarkerTopic::default()
+                .with_name(text(&*name).into())
+                .with_partition_indexes(partition_indexes)
         });
-        WritableTxnMarker {
-            producer_id: marker.producer_id,
-            producer_epoch: marker.producer_epoch,
-            transaction_result: marker.is_commit,
-            topics: topics.collect(),
-            coordinator_epoch: marker.coordinator_epoch,
+        WritableTxnMarker::default()
+            .with_producer_id(marker.producer_id.into())
+            .with_producer_epoch(marker.producer_epoch)
+            .with_transaction_result(marker.is_commit)
+            .with_topics(topics.collect())
+            .with_coordinator_epoch(marker.coordinator_epoch)
             // Levels are small numbers.
-            transaction_version: i8::try_from(marker.transaction_version).unwrap_or_default(),
-            ..WritableTxnMarker::default()
-        }
+            .with_transaction_version(i8::try_from(marker.transaction_version).unwrap_or_default())
     });
-    WriteTxnMarkersRequest { markers: markers.collect(), ..WriteTxnMarkersRequest::default() }
+    WriteTxnMarkersRequest::default().with_markers(markers.collect())
 }
 
 fn marker_results(
@@ -194,10 +193,10 @@ fn marker_results(
     let mut results = HashMap::new();
     for marker in response.markers {
         for topic in marker.topics {
-            let name: Arc<str> = topic.name.into();
+            let name: Arc<str> = topic.name.as_str().into();
             for partition in topic.partitions {
                 let index = partition.partition_index;
-                let key = (marker.producer_id, TopicPartition { topic: Arc::clone(&name), partition: index });
+                let key = (marker.producer_id.0, TopicPartition { topic: Arc::clone(&name), partition: index });
                 results.insert(key, marker_result(partition.error_code));
             }
         }

@@ -101,7 +101,7 @@ impl ProducerIdManager {
         let block = match self.allocate().await {
             Ok(block) => block,
             Err(error) => {
-                klamm_base::warn!(%error, "cannot allocate producer ids");
+                tracing::warn!(%error, "cannot allocate producer ids");
                 return Err(ErrorCode::CoordinatorLoadInProgress);
             }
         };

@@ -13,7 +13,7 @@ use kafka_protocol::protocol::StrBytes;
 use tokio::sync::oneshot;
 
 use crate::node::cluster::peers::BrokerPeers;
-use klamm_base::clock::{Clock, MonotonicClock as _};
+use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TRANSACTION_STATE_TOPIC, TopicPartition};
 use klamm_client::{ClientError, Outbox};
@@ -168,7 +168,7 @@ async fn send_verifications(
         // An older broker does not support the request: batches are then appended as before KIP-890.
         Err(ClientError::Unsupported { .. }) => return complete_all(verifications, &Ok(Vec::new())),
         Err(error) => {
-            klamm_base::warn!(broker = id, %error, "cannot verify transaction");
+            tracing::warn!(broker = id, %error, "cannot verify transaction");
             return complete_all(verifications, &Err(ErrorCode::NetworkException));
         }
     };

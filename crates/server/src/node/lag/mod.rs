@@ -30,7 +30,7 @@ pub(crate) use handover::accept_handover;
 use klamm_activity::positions::{
     AcknowledgementTimes, GroupLag, Now, PositionTable, STUCK_PROBLEM_MS, UpdateNumber,
 };
-use klamm_base::clock::{MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::MonotonicMs;
 use klamm_base::error::ErrorCode;
 use klamm_coordinator::Decision;
 use klamm_coordinator::group::any_group::ListedGroup;
@@ -124,7 +124,7 @@ impl Survey {
 
 fn now(broker: &BrokerHandles) -> Now {
     let reading = broker.logs.clock().read();
-    Now { monotonic_ms: MonotonicMs::new(reading.steady_ms), wall_ms: reading.wall_ms }
+    Now { monotonic_ms: reading.monotonic_ms, wall_ms: reading.wall_ms }
 }
 
 fn topic_ids(image: &Arc<MetadataImage>) -> impl Fn(&str) -> Option<Uuid> + Send + use<> {

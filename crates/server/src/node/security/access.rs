@@ -81,7 +81,7 @@ impl NodeAuthorizer {
         let kind = kafka_name(*resource_type);
 
         // Kafka's own words, which security tools know.
-        klamm_base::info!(
+        tracing::info!(
             client_id,
             count,
             unlogged,

@@ -33,7 +33,7 @@ pub(crate) fn access(config: &BrokerConfig) -> Result<Option<NodeAuthorizer>, Co
     let authorizer = Authorizer::new(super_users, config.allows_everyone()).map_err(ConfigError)?;
     let is_dry_run = config.is_acl_dry_run();
     if is_dry_run {
-        klamm_base::warn!("klamm.acl.dry.run is set: ACLs are not enforced, denials are only logged");
+        tracing::warn!("klamm.acl.dry.run is set: ACLs are not enforced, denials are only logged");
     }
     Ok(Some(NodeAuthorizer::new(authorizer, is_dry_run)))
 }

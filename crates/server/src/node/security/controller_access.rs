@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 use crate::node::BrokerHandles;
 use crate::node::cluster::discovery::authorizer_probe;
 use klamm_activity::problems::{ClassifiedProblem, ProblemKind};
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::NodeId;
 use klamm_protocol::messages::DescribeAclsResponse;

@@ -55,9 +55,9 @@ pub fn log(access: Option<&NodeAuthorizer>, protections: &[ListenerProtection<'_
         let has_stronger = protections.iter().any(ListenerProtection::authenticates)
             || (is_plaintext(listener) && has_secured_protocol);
         if has_stronger {
-            klamm_base::warn!(listener = %name, %address, %acls, "listener accepts unauthenticated connections from the network, next to secured listeners");
+            tracing::warn!(listener = %name, %address, %acls, "listener accepts unauthenticated connections from the network, next to secured listeners");
         } else if acls != "enforced" {
-            klamm_base::info!(listener = %name, %address, "listener is open to anyone who can reach it");
+            tracing::info!(listener = %name, %address, "listener is open to anyone who can reach it");
         }
     }
 }

@@ -32,7 +32,7 @@ pub async fn watch(broker: &BrokerHandles) {
                  --topic {TOPIC}",
                 shell::word(principal)
             );
-            klamm_base::warn!(
+            tracing::warn!(
                 principal = principal.as_str(),
                 fix,
                 "a wildcard or prefix ACL lets this user write to _schemas, and so change any schema"

@@ -24,7 +24,7 @@ pub(super) fn bearer_tokens(config: &BrokerConfig, listener: &Listener) -> Resul
     let settings = config.oauth_of(&listener.name)?;
     let tokens = BearerTokens::new(&settings).map_err(|problem| invalid(listener, problem))?;
     for option in settings.unknown_options() {
-        klamm_base::warn!(listener = %listener.name, "OAUTHBEARER login module: {option} has no effect");
+        tracing::warn!(listener = %listener.name, "OAUTHBEARER login module: {option} has no effect");
     }
     if !tokens.is_unsecured() {
         return Ok(tokens);
@@ -53,7 +53,7 @@ pub(super) fn bearer_tokens(config: &BrokerConfig, listener: &Listener) -> Resul
         return Err(invalid(listener, problem));
     }
 
-    klamm_base::warn!(listener = %listener.name, "unsigned OAUTHBEARER tokens are accepted, for development only");
+    tracing::warn!(listener = %listener.name, "unsigned OAUTHBEARER tokens are accepted, for development only");
     Ok(tokens)
 }
 

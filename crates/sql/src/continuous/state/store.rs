@@ -169,7 +169,7 @@ impl<'db> StateStore<'db> {
 #[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     use super::*;
     use crate::continuous::state::open_spill_database;

@@ -10,7 +10,6 @@ use crate::node::activity::OpenClient as _;
 use crate::node::fetch_session::{FetchContext, FetchTarget, FetchTopicKey};
 use klamm_activity::first_fetches::ConnectionFetches;
 use klamm_activity::positions::ReaderId;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TopicIdPartition;
 use klamm_log::LogOffsets;

@@ -10,6 +10,7 @@ use crate::api::context::Disconnect;
 use crate::api::nodes::AdvertisedBroker;
 use crate::api::response::EncodedResponse;
 use crate::node::fetch_session::{FetchTopicKey, NoRecordsReason};
+use klamm_base::varint;
 use klamm_protocol::header::{RequestHeader, encode_response_header};
 use klamm_protocol::tags::COMPACTED;
 
@@ -229,16 +230,8 @@ impl FetchResponseEncoder {
     }
 
     /// Writes an unsigned varint.
-    fn uvarint(&mut self, mut value: usize) {
-        loop {
-            let [low, ..] = value.to_le_bytes();
-            value >>= 7;
-            if value == 0 {
-                self.bytes.put_u8(low & 0x7f);
-                return;
-            }
-            self.bytes.put_u8(low | 0x80);
-        }
+    fn uvarint(&mut self, value: usize) {
+        varint::encode(value as u64, |byte| self.bytes.put_u8(byte));
     }
 
     /// Writes the length, and splits the written bytes at the positions of records. `None` if the length overflows.

@@ -49,7 +49,6 @@ use crate::node::fetch_session::{
     ResolvedPartition,
 };
 use crate::node::resolve::{self, CurrentLeader, TopicRef};
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::metrics::TopicMetrics;
 use klamm_base::types::{Offset, ProducerId};
@@ -746,9 +745,9 @@ async fn read_or_wait(
     let is_downloading = reads.bytes == 0
         && fetch.targets.iter().zip(&reads.results).any(|(target, result)| result.awaits_download(target));
     if is_downloading {
-        let wait_ms = context.broker.metadata.broker_config().number("remote.fetch.max.wait.ms");
+        let wait_ms = context.broker.metadata.broker_config().remote_fetch_max_wait_ms;
         limits.min_bytes = 1;
-        limits.wait_ms_max = limits.wait_ms_max.max(wait_ms.unwrap_or(0));
+        limits.wait_ms_max = limits.wait_ms_max.max(wait_ms.into());
     }
     if limits.wait_ms_max <= 0 || reads.is_enough(limits) || fetch.is_empty() {
         return Ok(reads);

@@ -30,7 +30,7 @@ use crate::api::text;
 use crate::node::BrokerHandles;
 use crate::node::resolve::TopicRef;
 use batch::{BatchOutcome, BatchRejection, ProduceContext};
-use klamm_base::clock::{Clock, MonotonicClock as _, MonotonicMs};
+use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_log::{AppendedBatch, PendingAppend};
 use klamm_protocol::batch::BatchView;
@@ -231,6 +231,6 @@ pub(in crate::api) async fn wait_for_isr(
     tokio::select! {
         biased;
         committed = &mut committed => committed,
-        () = clock.sleep_to(deadline_ms) => Err(ErrorCode::RequestTimedOut.into()),
+        () = clock.sleep_until(deadline_ms) => Err(ErrorCode::RequestTimedOut.into()),
     }
 }

@@ -171,7 +171,7 @@ impl BearerTokens {
             let Ok(set) = &outcome else { return };
             let has_become_unusable = keys.replace(set.clone());
             if has_become_unusable {
-                klamm_base::warn!(
+                tracing::warn!(
                     location = %source.location,
                     "the key set has no usable key, so all tokens are refused: it needs a signing key of the \
                      type RSA (2048 to 8192 bits), P-256, P-384, P-521 or Ed25519"
@@ -199,7 +199,7 @@ impl BearerTokens {
             pause = match self.load().await {
                 Ok(()) => source.interval,
                 Err(reason) => {
-                    klamm_base::warn!(%reason, "keeping the previous OAUTHBEARER keys");
+                    tracing::warn!(%reason, "keeping the previous OAUTHBEARER keys");
                     FAILURE_PAUSE
                 }
             };

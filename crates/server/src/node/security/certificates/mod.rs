@@ -80,10 +80,10 @@ impl ListenerCertificates {
             }
 
             if has_ended {
-                klamm_base::error!(listener = %name, ?subject, "certificate has expired: renew it");
+                tracing::error!(listener = %name, ?subject, "certificate has expired: renew it");
             } else {
                 let hours_left = (end - now_seconds) / 3_600;
-                klamm_base::warn!(listener = %name, ?subject, hours_left, "certificate expires soon: renew it");
+                tracing::warn!(listener = %name, ?subject, hours_left, "certificate expires soon: renew it");
             }
         }
     }
@@ -248,7 +248,7 @@ impl NodeCertificates {
         errors.extend(reload.errors);
         if reload.is_changed {
             let client_certificates = source.settings().client_auth.name();
-            klamm_base::info!(listener = %name, %client_certificates, "certificates reloaded");
+            tracing::info!(listener = %name, %client_certificates, "certificates reloaded");
         }
 
         let prefix = format!("reload {name}: ");
@@ -260,7 +260,7 @@ impl NodeCertificates {
         failures.fetch_add(1, Ordering::Relaxed);
         for error in errors {
             if state.note_problem(format!("{prefix}{error}"), now_seconds) {
-                klamm_base::error!(listener = %name, %error, "cannot reload certificates");
+                tracing::error!(listener = %name, %error, "cannot reload certificates");
             }
         }
     }
@@ -272,9 +272,9 @@ impl NodeCertificates {
         for key in values.keys().filter(|name| is_read_at_startup(name)) {
             if state.note_problem(format!("key {key}"), now_seconds) {
                 if let Some(reason) = why_ignored(key) {
-                    klamm_base::warn!(?key, ?reason, "stored key has no effect");
+                    tracing::warn!(?key, ?reason, "stored key has no effect");
                 } else {
-                    klamm_base::warn!(
+                    tracing::warn!(
                         ?key,
                         "stored security key has no effect: set it in the file, and delete the stored one"
                     );
@@ -300,7 +300,7 @@ impl NodeCertificates {
             .collect();
         for reason in idle {
             if state.note_problem(format!("idle {reason}"), now_seconds) {
-                klamm_base::warn!(?reason, "stored TLS key has no effect");
+                tracing::warn!(?reason, "stored TLS key has no effect");
             }
         }
 
@@ -311,7 +311,7 @@ impl NodeCertificates {
                 Ok(()) => state.is_saved = true,
                 Err(error) => {
                     if state.note_problem(format!("save {error}"), now_seconds) {
-                        klamm_base::error!(%error, "cannot save the dynamic TLS configuration for the next startup");
+                        tracing::error!(%error, "cannot save the dynamic TLS configuration for the next startup");
                     }
                 }
             }
@@ -342,7 +342,7 @@ impl NodeCertificates {
             {
                 entry
                     .source
-                    .check_change(settings, security.allowed_changes(&entry.name), now_seconds)
+                    .check_change(settings, security.allowed_changes(), now_seconds)
                     .map_err(|reason| format!("listener {}: {reason}", entry.name))?;
             }
         }

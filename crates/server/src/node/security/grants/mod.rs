@@ -12,7 +12,6 @@ pub(crate) mod requests;
 use std::sync::Arc;
 
 use crate::node::BrokerHandles;
-use klamm_base::clock::MonotonicClock as _;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::ConfigError;
 use klamm_config::dynamic::ConfigOp;
@@ -53,7 +52,7 @@ pub async fn store(handles: &BrokerHandles, grants: DeclaredGrants) -> Result<()
         notices::warn_of_other_acls(&grants, &image);
     }
     if handles.access.is_none() && (has_users || has_acls) && image.security.acls().iter().next().is_some() {
-        klamm_base::warn!("this node does not enforce the stored ACLs: start it with --allow");
+        tracing::warn!("this node does not enforce the stored ACLs: start it with --allow");
     }
 
     handles.logins.granted.get_or_init(|| Arc::new(grants.users.into_iter().collect()));
@@ -68,7 +67,7 @@ pub async fn record_seed(handles: &BrokerHandles, plan: SeedPlan) {
     let changes: Vec<_> = plan.entries.into_iter().map(|(key, value)| (key, ConfigOp::Set(value))).collect();
     // The seed itself needs fewer permissions, and its ACLs may have locked this node out.
     if let Err(error) = requests::alter_internal_cluster_keys(handles, &changes, timeout_ms).await {
-        klamm_base::warn!(
+        tracing::warn!(
             %error,
             "cannot record the users and ACLs of --seed, so the next start brings back those that you remove: this node needs \
              ALTER and ALTER_CONFIGS on the cluster"

@@ -21,31 +21,31 @@ pub(super) fn log(notice: &GrantNotice) {
 fn log_user(user: &str, outcome: UserOutcome) {
     match outcome {
         UserOutcome::Unchanged => {}
-        UserOutcome::Added => klamm_base::info!(?user, "added user of --user or --users-file"),
+        UserOutcome::Added => tracing::info!(?user, "added user of --user or --users-file"),
         UserOutcome::Replaced => {
-            klamm_base::warn!(?user, "replaced the password with that of --user or --users-file")
+            tracing::warn!(?user, "replaced the password with that of --user or --users-file")
         }
-        UserOutcome::Removed => klamm_base::warn!(
+        UserOutcome::Removed => tracing::warn!(
             ?user,
             "removed user that --user no longer names, on all nodes: if that is a mistake, correct --user or --users-file and \
              restart this node"
         ),
-        UserOutcome::Kept => klamm_base::warn!(
+        UserOutcome::Kept => tracing::warn!(
             ?user,
             "kept a user that --user does not name, as this node has a new disk and other nodes name the user: add it here, or \
              drop it on the other nodes"
         ),
-        UserOutcome::Recreated => klamm_base::warn!(
+        UserOutcome::Recreated => tracing::warn!(
             ?user,
             "kept a user that --user no longer names, as kafka-configs has created it after another node removed it: \
              kafka-configs removes it"
         ),
-        UserOutcome::Mixed => klamm_base::warn!(
+        UserOutcome::Mixed => tracing::warn!(
             ?user,
             "the two SCRAM mechanisms have different passwords, and that of --user or --users-file is one of them: set the \
              intended password with kafka-configs, which ends the other"
         ),
-        UserOutcome::Outdated => klamm_base::warn!(
+        UserOutcome::Outdated => tracing::warn!(
             ?user,
             "the password of --user or --users-file is outdated, as kafka-configs or another node has since changed \
              it or removed the user: give this node the current password or a new one, or drop the user. To return to this \
@@ -56,19 +56,19 @@ fn log_user(user: &str, outcome: UserOutcome) {
 
 fn log_acl(acl: &str, outcome: AclOutcome) {
     match outcome {
-        AclOutcome::Removed => klamm_base::info!(?acl, "removed ACL that --allow no longer names"),
-        AclOutcome::Restored => klamm_base::info!(?acl, "restored ACL that --allow names again"),
-        AclOutcome::Kept => klamm_base::warn!(
+        AclOutcome::Removed => tracing::info!(?acl, "removed ACL that --allow no longer names"),
+        AclOutcome::Restored => tracing::info!(?acl, "restored ACL that --allow names again"),
+        AclOutcome::Kept => tracing::warn!(
             ?acl,
             "kept an ACL that --allow does not name, as this node has a new disk and other nodes name the ACL: add it here, or \
              drop it on the other nodes"
         ),
-        AclOutcome::Outdated => klamm_base::warn!(
+        AclOutcome::Outdated => tracing::warn!(
             ?acl,
             "an ACL of --allow is outdated and does not apply, as a node has dropped it: drop it here too. To get it back, \
              add it with kafka-acls"
         ),
-        AclOutcome::Revoked => klamm_base::warn!(
+        AclOutcome::Revoked => tracing::warn!(
             ?acl,
             "an ACL of --allow is outdated and does not apply, as kafka-acls has removed it: drop it from --allow. To get it \
              back, add it with kafka-acls"
@@ -79,14 +79,14 @@ fn log_acl(acl: &str, outcome: AclOutcome) {
 /// Names the users and ACLs that a seed has left out.
 pub(super) fn warn_of_revoked(plan: &SeedPlan) {
     if !plan.revoked_users.is_empty() {
-        klamm_base::warn!(
+        tracing::warn!(
             count = plan.revoked_users.len(),
             users = ?plan.revoked_users.iter().take(NAMED_MAX).collect::<Vec<_>>(),
             "skipped users of --seed that kafka-configs has removed: drop them from the file, or add them with klamm seed"
         );
     }
     if !plan.revoked_acls.is_empty() {
-        klamm_base::warn!(
+        tracing::warn!(
             count = plan.revoked_acls.len(),
             acls = ?plan.revoked_acls.iter().take(NAMED_MAX).collect::<Vec<_>>(),
             "skipped ACLs of --seed that kafka-acls has removed: drop them from the file, or add them with klamm seed"
@@ -101,7 +101,7 @@ pub(super) fn warn_of_other_users(grants: &DeclaredGrants, image: &MetadataImage
         users.remove(user.as_str());
     }
     if !users.is_empty() {
-        klamm_base::warn!(
+        tracing::warn!(
             count = users.len(),
             users = ?users.iter().take(NAMED_MAX).collect::<Vec<_>>(),
             "stored users that --user does not name can authenticate; kafka-configs removes them"
@@ -115,7 +115,7 @@ pub(super) fn warn_of_other_acls(grants: &DeclaredGrants, image: &MetadataImage)
     let others = image.security.acls().iter().filter(|acl| !given.contains(acl));
     let acls: Vec<String> = others.map(|acl| describe(acl)).collect();
     if !acls.is_empty() {
-        klamm_base::warn!(
+        tracing::warn!(
             count = acls.len(),
             acls = ?acls.iter().take(NAMED_MAX).collect::<Vec<_>>(),
             "stored ACLs that --allow does not name apply too; kafka-acls removes them"

@@ -1,7 +1,7 @@
 //! The stored state: its format, its size, and what is refused.
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::windows::script;
 use super::{AMPLE_MEMORY, Schedule, UNINTERRUPTED, feed, lines, parse_input, plan, run};
