@@ -47,15 +47,16 @@ build_base() {
 }
 
 build_root() {
-  local root="$1" path command tool
+  local root="$1" path copy command tool
   cp -r packages/image/root "$root"
   mkdir -p "$root"/{usr/share/doc/klamm,opt/kafka/bin,etc/kafka/secrets,etc/redpanda,mnt/shared/config,var/lib/kafka/data}
   install -m 755 "$PROGRAM" "$root/usr/bin/klamm"
   # The program of a release is static. That of `make build` needs this machine's libraries.
   for path in $(ldd "$PROGRAM" 2>/dev/null | grep -o '/[^ ]* (0x' | cut -d ' ' -f 1); do
     echo "The program needs $path, which this image has without its license: do not distribute it." >&2
-    mkdir -p "$(dirname "$root$path")"
-    cp "$path" "$root$path"
+    # The image has no ld.so.cache, so the libraries of a compiler outside the system's directories go into one of those.
+    if [[ "$path" = /lib* || "$path" = /usr/lib* ]]; then copy="$root$path"; else copy="$root/usr/lib/${path##*/}"; fi
+    install -D "$path" "$copy"
   done
   cp LICENSE "$root/usr/share/doc/klamm/copyright"
   if [ -e Cargo.lock ]; then
@@ -91,9 +92,10 @@ test_package() {
   need_podman
   local port
   container="klamm-test-$$"
-  service=""
+  service="" checker=""
   files=()
   clean_up() {
+    [ -z "$checker" ] || kill "$checker"
     [ "${#files[@]}" = 0 ] || compose down --volumes --timeout 0 || true
     podman rm --force --time 0 "$container" >/dev/null 2>&1 || true
     podman volume rm --force "$container" >/dev/null 2>&1 || true
@@ -278,18 +280,21 @@ test_modules() {
   cd "$WORK"
 
   python3 -m venv venv
-  venv/bin/pip install -q --disable-pip-version-check testcontainers==4.15.0 packaging
+  venv/bin/pip install -q --disable-pip-version-check testcontainers==4.16.0 packaging
   module Python venv/bin/python "$TESTS/start.py" "$image"
 
   need_toolchains node
   cp "$TESTS/start.mjs" .
-  npm install --silent --ignore-scripts @testcontainers/kafka@11.14.0 >/dev/null
+  npm install --silent --ignore-scripts @testcontainers/kafka@12.2.0 >/dev/null
+  # This module waits for the image's health check.
+  run_health_checks label=org.testcontainers=true >/dev/null 2>&1 &
+  checker=$!
   module Node.js node start.mjs "$image"
 
   need_toolchains go
   mkdir go
   cp "$TESTS/main.go" go
-  (cd go && go mod init start && go get github.com/testcontainers/testcontainers-go/modules/kafka@v0.40.0 && go build -o start .) 2>"$WORK/log" ||
+  (cd go && go mod init start && go get github.com/testcontainers/testcontainers-go/modules/kafka@v0.45.0 && go build -o start .) 2>"$WORK/log" ||
     fail "$(tail -n 5 "$WORK/log")"
   module Go go/start "$image"
 
@@ -343,7 +348,7 @@ test_examples() {
   import_prometheus
   serve_docker_api unshare --net
   on_host ip link set lo up
-  run_health_checks >/dev/null 2>&1 &
+  run_health_checks "name=$COMPOSE_PROJECT_NAME" >/dev/null 2>&1 &
   checker=$!
   mkdir "$WORK/bin"
   printf '%s\n' '#!/bin/sh' 'shift' 'exec timeout 300 docker-compose "$@"' >"$WORK/bin/docker"
@@ -358,10 +363,10 @@ on_host() { nsenter --target "$service" --net timeout 60 "$@"; }
 # prints TEXT COMMAND…
 prints() { "${@:2}" | grep -F "$1" >/dev/null || { echo "no '$1' from ${*:2}" >&2 && return 1; }; }
 
-# Does what podman leaves to systemd.
+# run_health_checks FILTER: does what podman leaves to systemd, for the containers that match
 run_health_checks() {
   while sleep 2; do
-    podman ps --quiet --filter "name=$COMPOSE_PROJECT_NAME" --filter health=starting | xargs -r -n 1 podman healthcheck run || true
+    podman ps --quiet --filter "$1" --filter health=starting | xargs -r -n 1 podman healthcheck run || true
   done
 }
 

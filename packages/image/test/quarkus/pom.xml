@@ -14,6 +14,7 @@
       <dependency>
         <groupId>io.quarkus.platform</groupId>
         <artifactId>quarkus-bom</artifactId>
+        <!-- The newest release whose quarkus-messaging-kafka could be resolved. -->
         <version>3.38.1</version>
         <type>pom</type>
         <scope>import</scope>
@@ -39,7 +40,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.6.1</version>
+        <version>3.7.0</version>
         <configuration>
           <systemPropertyVariables>
             <java.util.logging.manager>org.jboss.logmanager.LogManager</java.util.logging.manager>
