@@ -68,8 +68,6 @@ def read_rust_field(cursor):
             field.tag = int(found[1])
         elif cursor.take("ignorable"):
             field.is_ignorable = True
-        elif option and cursor.take("nullable"):
-            field.nullable = rust_range(cursor.expect(RUST_RANGE))
         else:
             field.versions = rust_range(cursor.expect(RUST_RANGE))
 

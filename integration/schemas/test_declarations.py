@@ -28,10 +28,6 @@ VERSIONED_BY_TYPE = {"OffsetCommitKey", "GroupMetadataKey"}
 
 # Intended differences. One that no longer occurs fails the test too.
 ACCEPTED = {
-    # A node that joins automatically can still ask a leader that has only version 0.
-    "AddRaftVoterRequest.ack_when_committed: ignorable is True, in Kafka False",
-    # The handler always sets the field, and the default is part of the released Rust API.
-    "AddRaftVoterResponse.error_message: default is None, in Kafka ''",
     # Kafka writes only version 0 (ControlRecordUtils.LEADER_CHANGE_CURRENT_VERSION).
     "LeaderChangeMessage version 1 is missing",
     # The translation of removed versions relies on the codec to leave these out.
@@ -117,20 +113,20 @@ def differences(sources):
     return found
 
 
-OFFSET_FETCH = "crates/protocol/src/messages/offset_fetch.rs"
+REMOVED = "crates/protocol/src/removed/messages.rs"
 SHAPES = "crates/protocol/src/guard/shapes.rs"
 # Mistakes that the comparison must find: the file, the right and the wrong text, and a part of the report.
 MUTANTS = [
-    (OFFSET_FETCH, "i32 [5.., ignorable]", "i32 [5..]", "committed_leader_epoch: ignorable is False"),
-    (OFFSET_FETCH, "i32 [5..,", "i32 [4..,", "committed_leader_epoch is not in Kafka"),
-    (OFFSET_FETCH, "require_stable: bool [7..],", "", "require_stable is missing"),
-    (OFFSET_FETCH, "bool [7..]", "i8 [7..]", "type is 'int8'"),
-    (OFFSET_FETCH, "bool [7..]", "bool [7.., tag 0]", "tag is 0"),
-    (OFFSET_FETCH, "i32 = -1", "i32", "default is 0"),
-    (OFFSET_FETCH, "nullable 2..", "nullable 3..", "nullable is False"),
-    (OFFSET_FETCH, "flexible 6..", "flexible 7..", "whether it is flexible"),
-    (OFFSET_FETCH, "..=10,", "..=9,", "version 10 is missing"),
-    (OFFSET_FETCH, "schema! {", "schema! { struct New, versions 0..=0 {}", "New is not in Kafka"),
+    (REMOVED, "i64 [2.., ignorable]", "i64 [2..]", "retention_time_ms: ignorable is False"),
+    (REMOVED, "i64 [2..,", "i64 [1..,", "retention_time_ms is not in Kafka"),
+    (REMOVED, "validate_only: bool [1..],", "", "validate_only is missing"),
+    (REMOVED, "bool [1..]", "i8 [1..]", "type is 'int8'"),
+    (REMOVED, "bool [1..]", "bool [1.., tag 0]", "tag is 0"),
+    (REMOVED, "i32 = 60_000", "i32", "default is 0"),
+    (REMOVED, "metadata: Option<String>", "metadata: String", "nullable is False"),
+    (REMOVED, "versions 0..=2 {", "versions 0..=2, flexible 2.. {", "whether it is flexible"),
+    (REMOVED, "versions 0..=2 {", "versions 0..=1 {", "version 2 is missing"),
+    (REMOVED, "schema! {", "schema! { struct New, versions 0..=0 {}", "New is not in Kafka"),
     (SHAPES, "min_bytes: i32, max_bytes: i32", "max_bytes: i32, min_bytes: i32", "another order"),
     (SHAPES, "transactional_id: nstring", "transactional_id: string", "nullable is False"),
 ]
@@ -152,4 +148,4 @@ class Declarations(unittest.TestCase):
         marks = ("const FLEXIBLE_SINCE", "const KIND: ValueKind", "const VERSIONS: RangeInclusive<i16>", "::schema as ")
         paths = {path for path, text in SOURCES.items() if any(mark in text for mark in marks)}
         # These have the primitive types, and the adapters of the generated kafka-protocol crate.
-        assert paths == {"crates/protocol/src/wire.rs", "crates/protocol/src/messages/mod.rs"}, paths
+        assert paths == {"crates/protocol/src/wire.rs", "crates/protocol/src/messages.rs"}, paths

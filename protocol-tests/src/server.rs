@@ -380,8 +380,8 @@ impl Client {
 /// Creates the first request of a client with this name.
 pub fn versions_request(client: &str) -> ApiVersionsRequest {
     ApiVersionsRequest::default()
-        .with_client_software_name(client.to_owned())
-        .with_client_software_version("1".to_owned())
+        .with_client_software_name(client.to_owned().into())
+        .with_client_software_version("1".into())
 }
 
 /// Creates a request that produces one batch with `acks=-1`.

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, ArgMatches, CommandFactory as _, FromArgMatches as _};
 
-use super::{Arguments, CliCommand, Environment, NodeOptions, commands};
+use super::{Arguments, Environment, NodeOptions, commands};
 
 /// Options that may also follow `cluster`. They are not global: clap would drop the values before a subcommand if
 /// there are some after it.

@@ -54,9 +54,6 @@ pub(crate) use environment::Environment;
 use format::Formatting;
 use import::KafkaDirectories;
 pub(crate) use invocation::CommandLine;
-#[cfg(test)]
-pub(crate) use invocation::command;
-use klamm_broker::bootstrap_address;
 use klamm_config::seed_topic::{ReplicationFactors, SeedTopic};
 use lab::LabOptions;
 use metadata_dir::publish_identity;

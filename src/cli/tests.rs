@@ -239,11 +239,7 @@ fn only_join_without_a_replication_factor_asks_for_automatic_replication() {
         (&["--join", "localhost:1", "--override", "klamm.replication.auto=false"], false),
         (&["--override", "controller.quorum.bootstrap.servers=localhost:1"], false),
     ] {
-        assert_eq!(
-            settings(arguments).broker.is_enabled("klamm.replication.auto"),
-            expected,
-            "{arguments:?}"
-        );
+        assert_eq!(settings(arguments).broker.klamm_replication_auto, expected, "{arguments:?}");
     }
 }
 

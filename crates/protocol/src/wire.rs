@@ -22,9 +22,6 @@ pub enum DecodeError {
     NegativeLength(i64),
     #[error("unexpected null")]
     Null,
-    /// A field is null in a version that does not allow it.
-    #[error("{message}.{field} is null, which version {version} does not allow")]
-    NullField { message: &'static str, field: &'static str, version: i16 },
     #[error("string is not UTF-8")]
     NotUtf8,
     /// A varint has more than five bytes.
@@ -44,9 +41,6 @@ pub enum EncodeError {
     /// A field is set that the version does not have.
     #[error("{message}.{field} is set, which version {version} does not have")]
     UnsupportedField { message: &'static str, field: &'static str, version: i16 },
-    /// A field is null in a version that does not allow it.
-    #[error("{message}.{field} is null, which version {version} does not allow")]
-    NullField { message: &'static str, field: &'static str, version: i16 },
     /// A string, an array or bytes are too long for their length field.
     #[error("length {0} is too large")]
     TooLong(usize),

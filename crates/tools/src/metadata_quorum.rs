@@ -362,8 +362,12 @@ impl NewController {
             let address = address.ok_or_else(|| missing(&format!("an address of the listener {name}")))?;
             let (host, port) = parse_host_port(address)?;
             let host = if host.is_empty() { "localhost".to_owned() } else { host };
-            listeners
-                .push(Listener::default().with_name(name.to_uppercase().into()).with_host(host.into()).with_port(port));
+            listeners.push(
+                Listener::default()
+                    .with_name(name.to_uppercase().into())
+                    .with_host(host.into())
+                    .with_port(port),
+            );
         }
         Ok(Self { id, directory_id: owner.directory_id, listeners })
     }

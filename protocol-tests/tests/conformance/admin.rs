@@ -29,7 +29,7 @@ async fn replicas_are_assigned_to_existing_directories_only() {
     assert_eq!(client.produce(9, &topic, 1, Some(batch(&["a", "b"]))).await.error_code, NONE);
 
     let asked =
-        DescribableLogDirTopic::default().with_topic(topic.name.clone()).with_partitions(vec![1, 0, 9]);
+        DescribableLogDirTopic::default().with_topic(topic.wire_name()).with_partitions(vec![1, 0, 9]);
     let request = DescribeLogDirsRequest::default().with_topics(Some(vec![asked]));
     let mut described = client.call(5, &request).await;
     assert_eq!((described.error_code, described.results.len()), (NONE, 1));

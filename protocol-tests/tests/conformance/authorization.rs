@@ -1,6 +1,8 @@
 //! Authorization: what ACLs allow, and on whose behalf the broker acts. [`crate::denials`] covers users without ACLs.
 
 use bytes::{Bytes, BytesMut};
+use kafka_protocol::messages::GroupId;
+use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
@@ -13,6 +15,7 @@ use kafka_protocol::messages::share_fetch_request::{
     AcknowledgementBatch, FetchPartition as ShareFetchPartition, FetchTopic as ShareFetchTopic,
 };
 use kafka_protocol::messages::streams_group_heartbeat_request::{Subtopology, TopicInfo, Topology};
+use kafka_protocol::protocol::StrBytes;
 use klamm_base::clock::Clock;
 use klamm_base::types::{CLUSTER_METADATA_TOPIC, CLUSTER_METADATA_TOPIC_ID};
 use klamm_protocol::header::{decode_response_header, encode_request_header};
@@ -217,13 +220,14 @@ async fn a_share_fetch_checks_the_group_first_and_the_topic_after_the_acknowledg
     let mut admin = server.connect_as_admin().await;
     let mut alice = server.connect_as("alice").await;
     let topic = admin.create_topic(3, &[]).await;
-    let mut request =
-        ShareFetchRequest::default().with_group_id(Some("g".to_owned())).with_member_id(Some(String::new()));
+    let mut request = ShareFetchRequest::default()
+        .with_group_id(Some(GroupId("g".into())))
+        .with_member_id(Some(StrBytes::new()));
     assert_eq!(alice.call(2, &request).await.error_code, GROUP);
 
     add(&mut admin, &[acl_on((3, "g"), ALLOW, READ)]).await;
     assert_eq!(alice.call(2, &request).await.error_code, INVALID_REQUEST);
-    request.member_id = Some("m".to_owned());
+    request.member_id = Some("m".into());
     assert_eq!(alice.call(2, &request).await.error_code, 0);
 
     // The partitions have a valid acknowledgement, an invalid one, and none.
@@ -362,18 +366,18 @@ async fn internal_topics_of_a_streams_group_need_create() {
     add(&mut admin, &[acl(ALLOW, READ, "*"), acl_on((3, "app"), ALLOW, READ)]).await;
     coordinator(&server.server).await;
     let subtopology = Subtopology::default()
-        .with_subtopology_id("0".to_owned())
-        .with_source_topics(vec!["orders".to_owned()])
-        .with_state_changelog_topics(vec![TopicInfo::default().with_name("changelog".to_owned())]);
+        .with_subtopology_id("0".into())
+        .with_source_topics(vec![TopicName("orders".into())])
+        .with_state_changelog_topics(vec![TopicInfo::default().with_name(TopicName("changelog".into()))]);
     let join = StreamsGroupHeartbeatRequest::default()
-        .with_group_id("app".to_owned())
-        .with_member_id("m".to_owned())
+        .with_group_id(GroupId("app".into()))
+        .with_member_id("m".into())
         .with_rebalance_timeout_ms(60_000)
         .with_topology(Some(Topology::default().with_subtopologies(vec![subtopology])))
         .with_active_tasks(Some(Vec::new()))
         .with_standby_tasks(Some(Vec::new()))
         .with_warmup_tasks(Some(Vec::new()))
-        .with_process_id(Some("p".to_owned()));
+        .with_process_id(Some("p".into()));
     let mut alice = server.connect_as("alice").await;
     let changelog = metadata(&["changelog"]).with_allow_auto_topic_creation(false);
     let steps = async {

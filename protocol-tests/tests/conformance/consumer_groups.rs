@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use kafka_protocol::messages::GroupId;
 use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use kafka_protocol::messages::delete_groups_request::DeleteGroupsRequest;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
@@ -359,24 +360,23 @@ async fn groups_are_described_listed_and_deleted() {
 async fn commit(client: &mut Client, version: i16, member: (&str, i32), of: &Member, offset: i64) -> i16 {
     let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
     let topic = OffsetCommitRequestTopic::default()
-        .with_name(if version < 10 { of.topic.wire_name().0.to_string() } else { String::new() })
+        .with_name(if version < 10 { of.topic.wire_name() } else { TopicName(StrBytes::new()) })
         .with_topic_id(if version < 10 { uuid::Uuid::nil() } else { of.topic.id })
         .with_partitions(vec![partition]);
     let request = OffsetCommitRequest::default()
-        .with_group_id(of.group_id.clone())
-        .with_member_id(member.0.to_owned())
+        .with_group_id(GroupId(text(&of.group_id)))
+        .with_member_id(text(member.0))
         .with_generation_id_or_member_epoch(member.1)
         .with_topics(vec![topic]);
     client.call(version, &request).await.topics[0].partitions[0].error_code
 }
 
 async fn fetch(client: &mut Client, member: Option<(&str, i32)>, of: &Member) -> Result<i64, i16> {
-    let topics = OffsetFetchRequestTopics::default()
-        .with_name(of.topic.wire_name().0.to_string())
-        .with_partition_indexes(vec![0]);
+    let topics =
+        OffsetFetchRequestTopics::default().with_name(of.topic.wire_name()).with_partition_indexes(vec![0]);
     let asked = OffsetFetchRequestGroup::default()
-        .with_group_id(of.group_id.clone())
-        .with_member_id(member.map(|(id, _)| id.to_owned()))
+        .with_group_id(GroupId(text(&of.group_id)))
+        .with_member_id(member.map(|(id, _)| id.to_owned()).map(Into::into))
         .with_member_epoch(member.map_or(-1, |(_, epoch)| epoch))
         .with_topics(Some(vec![topics]));
     let request = OffsetFetchRequest::default().with_groups(vec![asked]);

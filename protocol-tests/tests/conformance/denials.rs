@@ -6,6 +6,7 @@ use std::fmt::Debug;
 use std::ops::RangeInclusive;
 
 use bytes::{Buf as _, Bytes, BytesMut};
+use kafka_protocol::messages::GroupId;
 use kafka_protocol::messages::TransactionalId;
 use kafka_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
@@ -46,6 +47,7 @@ use kafka_protocol::messages::write_share_group_state_request::{
     PartitionData as WriteStatePartition, WriteStateData,
 };
 use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+use kafka_protocol::protocol::StrBytes;
 use klamm_base::clock::Clock;
 use klamm_protocol::header::encode_request_header;
 use klamm_protocol::messages::*;
@@ -265,7 +267,9 @@ async fn invalid_requests(stranger: &mut Stranger, topic: &Topic) {
     stranger.gets_in(5..=5, &[23], SyncGroupRequest::default().with_group_id(group("g"))).await;
     stranger.gets(&[GROUP], ConsumerGroupDescribeRequest::default().with_group_ids(vec![group("")])).await;
     stranger.gets(&[GROUP], ShareGroupDescribeRequest::default().with_group_ids(vec![group("")])).await;
-    stranger.gets(&[GROUP], StreamsGroupDescribeRequest::default().with_group_ids(vec![String::new()])).await;
+    stranger
+        .gets(&[GROUP], StreamsGroupDescribeRequest::default().with_group_ids(vec![GroupId(StrBytes::new())]))
+        .await;
     stranger.gets(&[GROUP], AlterShareGroupOffsetsRequest::default()).await;
     stranger.gets(&[GROUP], DeleteShareGroupOffsetsRequest::default()).await;
     stranger.gets(&[42], ShareFetchRequest::default().with_group_id(None)).await;
@@ -308,19 +312,20 @@ async fn data(stranger: &mut Stranger, topic: &Topic) {
 async fn groups(stranger: &mut Stranger, topic: &Topic) {
     let partition = OffsetCommitRequestPartition::default();
     let asked = OffsetCommitRequestTopic::default()
-        .with_name(topic.name.clone())
+        .with_name(topic.wire_name())
         .with_topic_id(topic.id)
         .with_partitions(vec![partition]);
-    let request = OffsetCommitRequest::default().with_group_id("g".to_owned()).with_topics(vec![asked]);
+    let request = OffsetCommitRequest::default().with_group_id(GroupId("g".into())).with_topics(vec![asked]);
     stranger.gets(&[GROUP], request).await;
-    let asked = OffsetFetchRequestGroup::default().with_group_id("g".to_owned());
+    let asked = OffsetFetchRequestGroup::default().with_group_id(GroupId("g".into()));
     stranger
         .posing_as("several groups")
         .gets(&[GROUP], OffsetFetchRequest::default().with_groups(vec![asked]))
         .await;
     let asked =
-        OffsetFetchRequestTopic::default().with_name(topic.name.clone()).with_partition_indexes(vec![0]);
-    let request = OffsetFetchRequest::default().with_group_id("g".to_owned()).with_topics(Some(vec![asked]));
+        OffsetFetchRequestTopic::default().with_name(topic.wire_name()).with_partition_indexes(vec![0]);
+    let request =
+        OffsetFetchRequest::default().with_group_id(GroupId("g".into())).with_topics(Some(vec![asked]));
     stranger.posing_as("one group").gets(&[GROUP], request).await;
     // Coordinators of share partitions exist since version 6.
     for (caller, kind, code, versions) in [
@@ -353,7 +358,7 @@ async fn groups(stranger: &mut Stranger, topic: &Topic) {
     let request = ShareGroupHeartbeatRequest::default().with_group_id(group("g")).with_member_id(text("m"));
     stranger.gets(&[GROUP], request.with_subscribed_topic_names(names)).await;
     stranger.gets(&[GROUP], ShareGroupDescribeRequest::default().with_group_ids(vec![group("g")])).await;
-    let (group_id, member_id) = (Some("g".to_owned()), Some("m".to_owned()));
+    let (group_id, member_id) = (Some(group("g")), Some(text("m")));
     let request =
         ShareFetchRequest::default().with_group_id(group_id.clone()).with_member_id(member_id.clone());
     stranger.gets(&[GROUP], request).await;
@@ -361,16 +366,16 @@ async fn groups(stranger: &mut Stranger, topic: &Topic) {
         .gets(&[GROUP], ShareAcknowledgeRequest::default().with_group_id(group_id).with_member_id(member_id))
         .await;
     let asked =
-        DescribeShareGroupOffsetsRequestGroup::default().with_group_id("g".to_owned()).with_topics(None);
+        DescribeShareGroupOffsetsRequestGroup::default().with_group_id(GroupId("g".into())).with_topics(None);
     stranger.gets(&[GROUP], DescribeShareGroupOffsetsRequest::default().with_groups(vec![asked])).await;
     stranger.gets(&[GROUP], AlterShareGroupOffsetsRequest::default().with_group_id(group("g"))).await;
     stranger.gets(&[GROUP], DeleteShareGroupOffsetsRequest::default().with_group_id(group("g"))).await;
     let request =
-        StreamsGroupHeartbeatRequest::default().with_group_id("g".to_owned()).with_member_id("m".to_owned());
+        StreamsGroupHeartbeatRequest::default().with_group_id(GroupId("g".into())).with_member_id("m".into());
     stranger.gets(&[GROUP], request).await;
-    let request = StreamsGroupTopologyDescriptionUpdateRequest::default().with_group_id("g".to_owned());
+    let request = StreamsGroupTopologyDescriptionUpdateRequest::default().with_group_id(GroupId("g".into()));
     stranger.gets(&[GROUP], request).await;
-    let request = StreamsGroupDescribeRequest::default().with_group_ids(vec!["g".to_owned()]);
+    let request = StreamsGroupDescribeRequest::default().with_group_ids(vec![GroupId("g".into())]);
     stranger.gets(&[GROUP], request).await;
 }
 
@@ -391,14 +396,13 @@ async fn share_state(stranger: &mut Stranger, topic: &Topic) {
     let asked = WriteStateData::default()
         .with_topic_id(topic.id)
         .with_partitions(vec![WriteStatePartition::default()]);
-    let request =
-        WriteShareGroupStateRequest::default().with_group_id("g".to_owned()).with_topics(vec![asked]);
+    let request = WriteShareGroupStateRequest::default().with_group_id("g".into()).with_topics(vec![asked]);
     stranger.gets(&[CLUSTER], request).await;
     let asked = ReadStateSummaryData::default()
         .with_topic_id(topic.id)
         .with_partitions(vec![ReadStateSummaryPartition::default()]);
     let request =
-        ReadShareGroupStateSummaryRequest::default().with_group_id("g".to_owned()).with_topics(vec![asked]);
+        ReadShareGroupStateSummaryRequest::default().with_group_id("g".into()).with_topics(vec![asked]);
     stranger.gets(&[CLUSTER], request).await;
 }
 
@@ -433,17 +437,17 @@ async fn transactions(stranger: &mut Stranger, topic: &Topic) {
     stranger.gets(&[TRANSACTIONAL_ID], request).await;
     stranger.gets(&[TRANSACTIONAL_ID], EndTxnRequest::default().with_transactional_id(id())).await;
     let asked = TxnOffsetCommitRequestTopic::default()
-        .with_name(topic.name.clone())
+        .with_name(topic.wire_name())
         .with_topic_id(topic.id)
         .with_partitions(vec![TxnOffsetCommitRequestPartition::default()]);
     let request = TxnOffsetCommitRequest::default()
-        .with_transactional_id(id().to_string())
-        .with_group_id("g".to_owned())
+        .with_transactional_id(TransactionalId(text(&id())))
+        .with_group_id(GroupId("g".into()))
         .with_topics(vec![asked]);
     stranger.gets(&[TRANSACTIONAL_ID], request).await;
     let asked =
-        WritableTxnMarkerTopic::default().with_name(topic.name.clone()).with_partition_indexes(vec![0]);
-    let marker = WritableTxnMarker::default().with_producer_id(1).with_topics(vec![asked]);
+        WritableTxnMarkerTopic::default().with_name(topic.wire_name()).with_partition_indexes(vec![0]);
+    let marker = WritableTxnMarker::default().with_producer_id(1.into()).with_topics(vec![asked]);
     stranger.gets(&[CLUSTER], WriteTxnMarkersRequest::default().with_markers(vec![marker])).await;
     let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![id()]);
     stranger.gets(&[TRANSACTIONAL_ID], request).await;

@@ -1,5 +1,6 @@
 //! Error messages in responses: Kafka's text if it sends one, else none.
 
+use kafka_protocol::messages::GroupId;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
@@ -74,7 +75,7 @@ async fn an_empty_group_id_is_refused_by_each_protocol() {
     let request = ShareGroupDescribeRequest::default().with_group_ids(vec![StrBytes::default().into()]);
     let group = client.call(1, &request).await.groups.remove(0);
     assert_eq!(said(group.error_code, group.error_message.as_ref()), INVALID_GROUP_ID);
-    let request = StreamsGroupDescribeRequest::default().with_group_ids(vec![String::new()]);
+    let request = StreamsGroupDescribeRequest::default().with_group_ids(vec![GroupId(StrBytes::new())]);
     let group = client.call(0, &request).await.groups.remove(0);
     assert_eq!((group.error_code, group.error_message.as_deref()), INVALID_GROUP_ID);
     server.stop().await;

@@ -2,6 +2,8 @@
 //! (`KLAMM_TEST_BOOTSTRAP`), except where it applies a change later than klamm.
 
 use bytes::Bytes;
+use kafka_protocol::messages::GroupId;
+use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::delete_groups_request::DeleteGroupsRequest;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
@@ -283,15 +285,15 @@ async fn members_leave_singly_or_in_batches() {
 fn commit_request(version: i16, member: &Member, topic: &Topic, offset: i64) -> OffsetCommitRequest {
     let partition = OffsetCommitRequestPartition::default()
         .with_committed_offset(offset)
-        .with_committed_metadata(Some("note".to_owned()));
+        .with_committed_metadata(Some("note".into()));
     let named = OffsetCommitRequestTopic::default()
-        .with_name(if version < 10 { topic.name.clone() } else { String::new() })
+        .with_name(if version < 10 { topic.wire_name() } else { TopicName(StrBytes::new()) })
         .with_topic_id(if version < 10 { Uuid::nil() } else { topic.id })
         .with_partitions(vec![partition]);
     OffsetCommitRequest::default()
-        .with_group_id(member.group_id.clone())
+        .with_group_id(GroupId(text(&member.group_id)))
         .with_generation_id_or_member_epoch(member.generation_id)
-        .with_member_id(member.member_id.to_string())
+        .with_member_id(text(&member.member_id))
         .with_topics(vec![named])
 }
 
@@ -315,7 +317,7 @@ async fn offsets_are_committed_by_members_and_by_simple_consumers() {
         assert_eq!(only_code(&answer), 0, "version {version}");
         let wants = if version < 10 { (&*topic.name, Uuid::nil()) } else { ("", topic.id) };
         assert_eq!(
-            (&*answer.topics[0].name, answer.topics[0].topic_id),
+            (answer.topics[0].name.as_str(), answer.topics[0].topic_id),
             wants,
             "the topic is returned by the same name"
         );
@@ -325,7 +327,7 @@ async fn offsets_are_committed_by_members_and_by_simple_consumers() {
         let no_topic = commit(&mut client, version, &nobody, &missing, 5).await;
         assert_eq!(no_topic, if version >= 10 { 100 } else { 3 }, "version {version}");
         let mut request = commit_request(version, &nobody, &topic, 5);
-        request.topics[0].partitions[0].committed_metadata = Some("x".repeat(4097));
+        request.topics[0].partitions[0].committed_metadata = Some("x".repeat(4097).into());
         assert_eq!(only_code(&client.call(version, &request).await), 12);
         request.topics[0].partitions[0].partition_index = 7;
         assert_eq!(only_code(&client.call(version, &request).await), 3);
@@ -356,24 +358,29 @@ async fn fetch(
     let request = if old {
         let name = topic.map(|topic| topic.name.clone());
         let topics = name.map(|name| {
-            vec![OffsetFetchRequestTopic::default().with_name(name).with_partition_indexes(partitions)]
+            vec![
+                OffsetFetchRequestTopic::default()
+                    .with_name(TopicName(name.into()))
+                    .with_partition_indexes(partitions),
+            ]
         });
-        OffsetFetchRequest::default().with_group_id(group_id.to_owned()).with_topics(topics)
+        OffsetFetchRequest::default().with_group_id(GroupId(text(group_id))).with_topics(topics)
     } else {
         let topics = topic.map(|topic| {
             vec![
                 OffsetFetchRequestTopics::default()
-                    .with_name(if version < 10 { topic.name.clone() } else { String::new() })
+                    .with_name(if version < 10 { topic.wire_name() } else { TopicName(StrBytes::new()) })
                     .with_topic_id(if version < 10 { Uuid::nil() } else { topic.id })
                     .with_partition_indexes(partitions),
             ]
         });
-        let asked = OffsetFetchRequestGroup::default().with_group_id(group_id.to_owned()).with_topics(topics);
+        let asked =
+            OffsetFetchRequestGroup::default().with_group_id(GroupId(text(group_id))).with_topics(topics);
         OffsetFetchRequest::default().with_groups(vec![asked])
     };
     let answer = client.call(version, &request).await;
     assert_eq!(answer.error_code, 0);
-    assert!(answer.groups.iter().all(|group| group.error_code == 0 && group.group_id == group_id));
+    assert!(answer.groups.iter().all(|group| group.error_code == 0 && group.group_id.as_str() == group_id));
     let new = answer.groups.into_iter().flat_map(|group| group.topics).flat_map(|topic| topic.partitions);
     let old = answer.topics.into_iter().flat_map(|topic| topic.partitions);
     let old = old.map(|partition| {
@@ -432,6 +439,16 @@ async fn a_missing_committed_offset_is_no_error() {
     let missing = Topic { name: unique("missing"), id: Uuid::new_v4() };
     let unknown = fetch(&mut client, 10, &member.group_id, Some(&missing)).await;
     assert!(unknown.iter().all(|p| p.committed_offset == -1 && p.error_code == 100));
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn version_1_cannot_fetch_the_offsets_of_all_topics() {
+    let server = Server::start().await;
+    let mut client = coordinator(&server).await;
+    let request = OffsetFetchRequest::default().with_group_id(group("any")).with_topics(None);
+    client.send(1, 7, &request).await;
+    assert!(client.is_closed().await);
     server.stop().await;
 }
 
@@ -518,8 +535,9 @@ async fn delete(client: &mut Client, nobody: &Member, member: &Member, topic: &T
         let names = [&*nobody.group_id, &*member.group_id, &*missing].map(group).to_vec();
         let results =
             client.call(version, &DeleteGroupsRequest::default().with_groups_names(names)).await.results;
-        let code =
-            |group_id: &str| results.iter().find(|result| result.group_id == *group_id).unwrap().error_code;
+        let code = |group_id: &str| {
+            results.iter().find(|result| result.group_id.as_str() == group_id).unwrap().error_code
+        };
         assert_eq!(code(&nobody.group_id), if version == 0 { 0 } else { 69 }, "deleted by the first version");
         assert_eq!((code(&member.group_id), code(&missing)), (68, 69));
     }

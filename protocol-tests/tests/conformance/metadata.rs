@@ -274,8 +274,9 @@ async fn the_directory_is_described() {
     let topic: Topic = client.create_topic(2, &[]).await;
     client.produce(9, &topic, 1, Some(batch(&["a", "b"]))).await;
     for version in 1..=5 {
-        let asked =
-            DescribableLogDirTopic::default().with_topic(topic.name.clone()).with_partitions(vec![0, 1, 5]);
+        let asked = DescribableLogDirTopic::default()
+            .with_topic(TopicName(topic.name.clone().into()))
+            .with_partitions(vec![0, 1, 5]);
         let request = DescribeLogDirsRequest::default().with_topics(Some(vec![asked]));
         let answer = client.call(version, &request).await;
         let directory = &answer.results[0];

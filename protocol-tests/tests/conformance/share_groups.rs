@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use kafka_protocol::messages::GroupId;
 use kafka_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
@@ -211,7 +212,7 @@ async fn share_groups_are_refused_by_apis_of_other_group_types() {
     let described = DescribeGroupsRequest::default().with_groups(vec![group(&group_id)]);
     let described = client.call(6, &described).await.groups.remove(0);
     assert_eq!((described.error_code, &*described.group_state), (69, "Dead"));
-    let asked = OffsetFetchRequestGroup::default().with_group_id(group_id.clone());
+    let asked = OffsetFetchRequestGroup::default().with_group_id(GroupId(text(&group_id)));
     let fetch = OffsetFetchRequest::default().with_groups(vec![asked]);
     assert_eq!(client.call(9, &fetch).await.groups[0].error_code, 0, "it has no committed offsets");
     // Nor is a group of another type a share group.
@@ -303,13 +304,13 @@ async fn offsets(
     let topics = asked.map(|(topic, partitions)| {
         vec![
             DescribeShareGroupOffsetsRequestTopic::default()
-                .with_topic_name(topic.to_owned())
+                .with_topic_name(TopicName(text(topic)))
                 .with_partitions(partitions),
         ]
     });
     let request = DescribeShareGroupOffsetsRequest::default().with_groups(vec![
         DescribeShareGroupOffsetsRequestGroup::default()
-            .with_group_id(group_id.to_owned())
+            .with_group_id(GroupId(text(group_id)))
             .with_topics(topics),
     ]);
     client.call(version, &request).await.groups.remove(0)

@@ -108,7 +108,7 @@ impl Share {
             .with_topic_id(self.share_partition.topic_id)
             .with_partitions(vec![partition]);
         let request = WriteShareGroupStateRequest::default()
-            .with_group_id(self.share_partition.group_id.to_string())
+            .with_group_id(text(&self.share_partition.group_id))
             .with_topics(vec![topic]);
         self.client.call(version, &request).await.results[0].partitions[0].error_code
     }
@@ -132,13 +132,13 @@ impl Share {
             .with_topic_id(self.share_partition.topic_id)
             .with_partitions(vec![partition]);
         let request = ReadShareGroupStateSummaryRequest::default()
-            .with_group_id(self.share_partition.group_id.to_string())
+            .with_group_id(text(&self.share_partition.group_id))
             .with_topics(vec![topic]);
         self.client.call(version, &request).await.results.remove(0).partitions.remove(0)
     }
 
     /// Records of this share partition in `__share_group_state`.
-    async fn written(&mut self) -> Vec<Value> {
+    async fn written(&mut self) -> Vec<ShareStateValue> {
         let named = MetadataRequestTopic::default().with_name(Some(TopicName(text(SHARE_GROUP_STATE_TOPIC))));
         let metadata = self.client.call(12, &MetadataRequest::default().with_topics(Some(vec![named]))).await;
         let topic = &metadata.topics[0];
@@ -235,7 +235,7 @@ async fn a_share_partition_is_initialized_read_written_and_deleted() {
     server.stop().await;
 }
 
-fn kind(value: &Value) -> &'static str {
+fn kind(value: &ShareStateValue) -> &'static str {
     match value {
         ShareStateValue::Snapshot(_) => "snapshot",
         ShareStateValue::Update(_) => "update",

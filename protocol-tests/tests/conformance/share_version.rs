@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use kafka_protocol::messages::GroupId;
 use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
 use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use kafka_protocol::messages::share_fetch_request::{FetchPartition, FetchTopic};
@@ -58,8 +59,8 @@ fn fetch(group_id: &str, member_id: &str, epoch: i32, topic: &Topic) -> ShareFet
     let topic =
         FetchTopic::default().with_topic_id(topic.id).with_partitions(vec![FetchPartition::default()]);
     ShareFetchRequest::default()
-        .with_group_id(Some(group_id.to_owned()))
-        .with_member_id(Some(member_id.to_owned()))
+        .with_group_id(Some(GroupId(text(group_id))))
+        .with_member_id(Some(text(member_id)))
         .with_share_session_epoch(epoch)
         .with_max_records(10)
         .with_batch_size(10)
@@ -68,8 +69,8 @@ fn fetch(group_id: &str, member_id: &str, epoch: i32, topic: &Topic) -> ShareFet
 
 fn acknowledge(group_id: &str, member_id: &str, epoch: i32) -> ShareAcknowledgeRequest {
     ShareAcknowledgeRequest::default()
-        .with_group_id(Some(group_id.to_owned()))
-        .with_member_id(Some(member_id.to_owned()))
+        .with_group_id(Some(GroupId(text(group_id))))
+        .with_member_id(Some(text(member_id)))
         .with_share_session_epoch(epoch)
 }
 
@@ -95,8 +96,9 @@ async fn disabling_share_groups_refuses_requests_and_ends_sessions() {
     let answer = client.call(1, &ShareGroupDescribeRequest::default().with_group_ids(ids)).await;
     let codes: Vec<_> = answer.groups.iter().map(|group| (&*group.group_id.0, group.error_code)).collect();
     assert_eq!(codes, [(&*group_id, refused), ("another", refused)]);
-    let named =
-        |group_id: &str| DescribeShareGroupOffsetsRequestGroup::default().with_group_id(group_id.to_owned());
+    let named = |group_id: &str| {
+        DescribeShareGroupOffsetsRequestGroup::default().with_group_id(GroupId(text(group_id)))
+    };
     let request =
         DescribeShareGroupOffsetsRequest::default().with_groups(vec![named(&group_id), named("another")]);
     let answer = client.call(1, &request).await;

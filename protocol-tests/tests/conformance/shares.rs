@@ -10,7 +10,7 @@ use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, D
 use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use kafka_protocol::messages::share_acknowledge_request::{AcknowledgePartition, AcknowledgeTopic};
+use kafka_protocol::messages::share_acknowledge_request::{self, AcknowledgePartition, AcknowledgeTopic};
 use kafka_protocol::messages::share_fetch_request::{
     AcknowledgementBatch, FetchPartition as ShareFetchPartition, FetchTopic as ShareFetchTopic,
     ForgottenTopic,
@@ -134,8 +134,8 @@ impl Member {
         let topic =
             ShareFetchTopic::default().with_topic_id(self.topic.id).with_partitions(partitions.collect());
         ShareFetchRequest::default()
-            .with_group_id(Some(self.group.clone()))
-            .with_member_id(Some(self.id.clone()))
+            .with_group_id(Some(GroupId(text(&self.group))))
+            .with_member_id(Some(text(&self.id)))
             .with_share_session_epoch(self.epoch)
             .with_max_wait_ms(WAIT_MS)
             .with_min_bytes(1)
@@ -176,7 +176,7 @@ impl Member {
             let mut data = answer.responses.into_iter().flat_map(|topic| topic.partitions);
             if let Some(data) = data.find(|data| !data.acquired_records.is_empty()) {
                 assert_eq!(data.error_code, 0);
-                assert!(!data.records.is_empty());
+                assert!(data.records.as_ref().is_some_and(|records| !records.is_empty()));
                 return data;
             }
             assert!(Instant::now() < end, "no records came");
@@ -192,11 +192,17 @@ impl Member {
     }
 
     fn acknowledge_request(&self, batches: Vec<AcknowledgementBatch>) -> ShareAcknowledgeRequest {
-        let partition = AcknowledgePartition::default().with_acknowledgement_batches(batches);
+        let batches = batches.into_iter().map(|batch| {
+            share_acknowledge_request::AcknowledgementBatch::default()
+                .with_first_offset(batch.first_offset)
+                .with_last_offset(batch.last_offset)
+                .with_acknowledge_types(batch.acknowledge_types)
+        });
+        let partition = AcknowledgePartition::default().with_acknowledgement_batches(batches.collect());
         let topic = AcknowledgeTopic::default().with_topic_id(self.topic.id).with_partitions(vec![partition]);
         ShareAcknowledgeRequest::default()
-            .with_group_id(Some(self.group.clone()))
-            .with_member_id(Some(self.id.clone()))
+            .with_group_id(Some(GroupId(text(&self.group))))
+            .with_member_id(Some(text(&self.id)))
             .with_share_session_epoch(self.epoch)
             .with_topics(vec![topic])
     }
@@ -323,7 +329,8 @@ async fn a_batch_above_the_limit_of_a_response_is_delivered() {
 
     let fetched = group.member().get(&mut client, &[0]).await;
     assert_eq!(ranges(&fetched), [(0, 0, 1)]);
-    assert!(fetched.records.len() > value.len() && BatchView::first(&fetched.records).unwrap().crc_matches());
+    let records = fetched.records.unwrap();
+    assert!(records.len() > value.len() && BatchView::first(&records).unwrap().crc_matches());
     server.stop().await;
 }
 
@@ -615,7 +622,10 @@ async fn invalid_requests_are_refused() {
         (Some("g".to_owned()), Some(String::new())),
         (Some("g".to_owned()), Some("x".repeat(37))),
     ] {
-        let request = a.fetch(&[0]).with_group_id(group_id).with_member_id(member_id);
+        let request = a
+            .fetch(&[0])
+            .with_group_id(group_id.map(|id| GroupId(id.into())))
+            .with_member_id(member_id.map(Into::into));
         let answer: ShareFetchResponse = client.call(2, &request).await;
         assert_eq!(answer.error_code, invalid);
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use kafka_protocol::messages::GroupId;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -10,7 +11,7 @@ use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
-use kafka_protocol::messages::streams_group_describe_response::DescribedGroup;
+use kafka_protocol::messages::streams_group_describe_response::{self, DescribedGroup};
 use kafka_protocol::messages::streams_group_heartbeat_request::{
     CopartitionGroup, Endpoint, KeyValue, Subtopology, TaskIds, TaskOffset, TopicInfo, Topology,
 };
@@ -21,6 +22,7 @@ use kafka_protocol::messages::{
     ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, DescribeGroupsRequest,
     IncrementalAlterConfigsRequest, JoinGroupRequest, ListGroupsRequest, MetadataRequest, TopicName,
 };
+use kafka_protocol::protocol::StrBytes;
 use klamm_protocol::messages::{
     OffsetCommitRequest, OffsetFetchRequest, StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest,
     StreamsGroupHeartbeatResponse, StreamsGroupTopologyDescriptionUpdateRequest,
@@ -66,12 +68,12 @@ async fn quick_group(client: &mut Client) -> String {
 
 fn reads(id: &str, topics: &[&str]) -> Subtopology {
     Subtopology::default()
-        .with_subtopology_id(id.to_owned())
-        .with_source_topics(topics.iter().map(ToString::to_string).collect())
+        .with_subtopology_id(text(id))
+        .with_source_topics(topics.iter().map(|topic| TopicName(text(topic))).collect())
 }
 
 fn internal(name: &str) -> TopicInfo {
-    TopicInfo::default().with_name(name.to_owned())
+    TopicInfo::default().with_name(TopicName(text(name)))
 }
 
 fn topology(subtopologies: Vec<Subtopology>) -> Topology {
@@ -80,19 +82,20 @@ fn topology(subtopologies: Vec<Subtopology>) -> Topology {
 
 type Tasks = BTreeSet<(String, i32)>;
 
-fn tasks(all: &[TaskIds]) -> Tasks {
-    let each = |tasks: &TaskIds| {
-        let id = tasks.subtopology_id.clone();
-        tasks.partitions.iter().map(move |task| (id.clone(), *task)).collect::<Vec<_>>()
+/// Each message has its own type for lists of tasks.
+macro_rules! tasks {
+    ($all:expr) => {
+        $all.iter()
+            .flat_map(|tasks| tasks.partitions.iter().map(|task| (tasks.subtopology_id.to_string(), *task)))
+            .collect::<Tasks>()
     };
-    all.iter().flat_map(each).collect()
 }
 
 fn task_ids(all: &Tasks) -> Vec<TaskIds> {
     let ids: BTreeSet<&String> = all.iter().map(|(id, _)| id).collect();
     let of = |id: &String| {
         TaskIds::default()
-            .with_subtopology_id(id.clone())
+            .with_subtopology_id(text(id))
             .with_partitions(all.iter().filter(|(other, _)| other == id).map(|(_, task)| *task).collect())
     };
     ids.into_iter().map(of).collect()
@@ -132,10 +135,10 @@ impl Member {
 
     fn request(&self) -> StreamsGroupHeartbeatRequest {
         let request = StreamsGroupHeartbeatRequest::default()
-            .with_group_id(self.group_id.clone())
-            .with_member_id(self.member_id.clone())
+            .with_group_id(GroupId(text(&self.group_id)))
+            .with_member_id(text(&self.member_id))
             .with_member_epoch(self.epoch)
-            .with_instance_id(self.instance_id.clone())
+            .with_instance_id(self.instance_id.clone().map(Into::into))
             .with_endpoint_information_epoch(self.endpoint_epoch);
         if self.epoch < 0 {
             return request;
@@ -152,7 +155,7 @@ impl Member {
             .with_topology(Some(self.topology.clone()))
             .with_active_tasks(Some(Vec::new()))
             .with_standby_tasks(Some(Vec::new()))
-            .with_process_id(Some(self.process_id.clone()))
+            .with_process_id(Some(text(&self.process_id)))
             .with_user_endpoint(self.endpoint.clone())
             .with_client_tags(Some(Vec::new()))
     }
@@ -164,8 +167,8 @@ impl Member {
             self.epoch = answer.member_epoch;
             self.endpoint_epoch = answer.endpoint_information_epoch;
             if let (Some(active), Some(standby)) = (&answer.active_tasks, &answer.standby_tasks) {
-                self.active = tasks(active);
-                self.standby = tasks(standby);
+                self.active = tasks!(active);
+                self.standby = tasks!(standby);
             }
         }
         answer
@@ -226,7 +229,7 @@ async fn settle(client: &mut Client, members: &mut [&mut Member], each: &[(usize
 
 async fn describe(client: &mut Client, group_id: &str) -> DescribedGroup {
     let request = StreamsGroupDescribeRequest::default()
-        .with_group_ids(vec![group_id.to_owned()])
+        .with_group_ids(vec![GroupId(text(group_id))])
         .with_include_authorized_operations(true);
     client.call(0, &request).await.groups.into_iter().next().unwrap()
 }
@@ -326,16 +329,13 @@ async fn offsets_of_tasks_are_described() {
     let group_id = quick_group(&mut client).await;
     let mut member = Member::new(&group_id, topology(vec![reads("0", &[&source.name])]));
     let at = |partition, offset| {
-        TaskOffset::default()
-            .with_subtopology_id("0".to_owned())
-            .with_partition(partition)
-            .with_offset(offset)
+        TaskOffset::default().with_subtopology_id("0".into()).with_partition(partition).with_offset(offset)
     };
     let join = member.request().with_task_offsets(Some(vec![at(1, 7)]));
     let joined = client.call(1, &join).await;
     assert_eq!((joined.error_code, joined.task_offset_interval_ms), (0, 60_000));
     member.epoch = joined.member_epoch;
-    member.active = tasks(joined.active_tasks.as_deref().unwrap());
+    member.active = tasks!(joined.active_tasks.as_deref().unwrap());
     for (task_offsets, task_end_offsets) in [(Some(vec![at(1, 7)]), None), (None, Some(vec![at(1, 9)]))] {
         let beat = member.request().with_task_offsets(task_offsets).with_task_end_offsets(task_end_offsets);
         assert_eq!(client.call(1, &beat).await.error_code, 0);
@@ -344,10 +344,13 @@ async fn offsets_of_tasks_are_described() {
     let twice = member.request().with_task_offsets(twice);
     assert_eq!(client.call(1, &twice).await.error_code, INVALID_REQUEST);
 
-    let request = StreamsGroupDescribeRequest::default().with_group_ids(vec![group_id]);
+    let request = StreamsGroupDescribeRequest::default().with_group_ids(vec![GroupId(group_id.into())]);
     let described = client.call(1, &request).await.groups.remove(0);
     let shown = &described.members[0];
-    assert_eq!((&shown.task_offsets, &shown.task_end_offsets), (&vec![at(1, 7)], &vec![at(1, 9)]));
+    for (offsets, offset) in [(&shown.task_offsets, 7), (&shown.task_end_offsets, 9)] {
+        let found = offsets.iter().map(|task| (task.subtopology_id.as_str(), task.partition, task.offset));
+        assert_eq!(found.collect::<Vec<_>>(), [("0", 1, offset)]);
+    }
     assert_eq!((described.topology_description, described.topology_description_status), (None, 0));
     server.stop().await;
 }
@@ -364,7 +367,7 @@ async fn a_member_describes_the_topology_once() {
     let joined = client.call(1, &member.request()).await;
     assert_eq!(joined.error_code, 0);
     member.epoch = joined.member_epoch;
-    member.active = tasks(joined.active_tasks.as_deref().unwrap());
+    member.active = tasks!(joined.active_tasks.as_deref().unwrap());
     let mut is_asked = joined.topology_description_required;
     let end = Instant::now() + PATIENCE;
     while !is_asked {
@@ -373,25 +376,24 @@ async fn a_member_describes_the_topology_once() {
         tokio::time::sleep(STEP).await;
     }
     let describe = StreamsGroupDescribeRequest::default()
-        .with_group_ids(vec![group_id.clone()])
+        .with_group_ids(vec![GroupId(text(&group_id))])
         .with_include_topology_description(true);
     let described = client.call(1, &describe).await.groups.remove(0);
     assert_eq!((described.topology_description_status, described.topology_description), (1, None));
     let node = |name: &str, node_type, successors: &[&str]| {
         TopologyDescriptionNode::default()
-            .with_name(name.to_owned())
+            .with_name(text(name))
             .with_node_type(node_type)
-            .with_successors(successors.iter().map(ToString::to_string).collect())
+            .with_successors(successors.iter().map(|name| text(name)).collect())
     };
-    let from = node("in", 1, &["out"]).with_source_topics(vec![source.name.clone()]);
-    let to = node("out", 3, &[]).with_sink_topic(Some("counts".to_owned()));
-    let part = TopologyDescriptionSubtopology::default()
-        .with_subtopology_id("0".to_owned())
-        .with_nodes(vec![from, to]);
+    let from = node("in", 1, &["out"]).with_source_topics(vec![source.wire_name()]);
+    let to = node("out", 3, &[]).with_sink_topic(Some(TopicName("counts".into())));
+    let part =
+        TopologyDescriptionSubtopology::default().with_subtopology_id("0".into()).with_nodes(vec![from, to]);
     let description = TopologyDescription::default().with_subtopologies(vec![part]);
     let mut update = StreamsGroupTopologyDescriptionUpdateRequest::default()
-        .with_group_id(group_id)
-        .with_member_id(member.member_id.clone())
+        .with_group_id(GroupId(group_id.into()))
+        .with_member_id(text(&member.member_id))
         .with_topology_epoch(1)
         .with_topology_description(description.clone());
     assert_eq!(client.call(0, &update).await.error_code, INVALID_REQUEST, "another topology epoch");
@@ -400,10 +402,9 @@ async fn a_member_describes_the_topology_once() {
     assert_eq!((updated.error_code, updated.error_message), (0, None));
     assert!(!client.call(1, &member.request()).await.topology_description_required);
     let described = client.call(1, &describe).await.groups.remove(0);
-    assert_eq!(
-        (described.topology_description_status, described.topology_description),
-        (3, Some(description))
-    );
+    assert_eq!(described.topology_description_status, 3);
+    // The two messages have their own types, with the same names and fields.
+    assert_eq!(format!("{:?}", described.topology_description), format!("{:?}", Some(description)));
     server.stop().await;
 }
 
@@ -415,34 +416,31 @@ async fn requests_are_checked() {
     let group_id = quick_group(&mut client).await;
     let mut member = Member::new(&group_id, topology(vec![reads("0", &[&source.name])]));
     let join = || member.request();
-    let some = |id: &str| Some(vec![TaskIds::default().with_subtopology_id(id.to_owned())]);
+    let some = |id: &str| Some(vec![TaskIds::default().with_subtopology_id(text(id))]);
     let regex = |mut request: StreamsGroupHeartbeatRequest| {
         let topology = request.topology.as_mut().unwrap();
-        topology.subtopologies[0].source_topic_regex = vec!["x.*".to_owned()];
+        topology.subtopologies[0].source_topic_regex = vec!["x.*".into()];
         request
     };
     type Request = StreamsGroupHeartbeatRequest;
     let cases: Vec<(Request, &str)> = vec![
-        (Request { group_id: String::new(), ..join() }, "GroupId can't be empty."),
-        (Request { member_id: String::new(), ..join() }, "MemberId can't be empty."),
-        (Request { rack_id: Some(String::new()), ..join() }, "RackId can't be empty."),
-        (
-            Request { rebalance_timeout_ms: -1, ..join() },
-            "RebalanceTimeoutMs must be provided in first request.",
-        ),
-        (Request { active_tasks: None, ..join() }, "ActiveTasks must be empty when (re-)joining."),
-        (Request { active_tasks: some("0"), ..join() }, "ActiveTasks must be empty when (re-)joining."),
-        (Request { standby_tasks: some("0"), ..join() }, "StandbyTasks must be empty when (re-)joining."),
-        (Request { topology: None, ..join() }, "Topology must be non-null when (re-)joining."),
-        (Request { instance_id: Some(String::new()), ..join() }, "InstanceId can't be empty."),
-        (Request { warmup_tasks: some("0"), ..join() }, "WarmupTasks must be empty when (re-)joining."),
+        (join().with_group_id(GroupId(StrBytes::new())), "GroupId can't be empty."),
+        (join().with_member_id(StrBytes::new()), "MemberId can't be empty."),
+        (join().with_rack_id(Some(StrBytes::new())), "RackId can't be empty."),
+        (join().with_rebalance_timeout_ms(-1), "RebalanceTimeoutMs must be provided in first request."),
+        (join().with_active_tasks(None), "ActiveTasks must be empty when (re-)joining."),
+        (join().with_active_tasks(some("0")), "ActiveTasks must be empty when (re-)joining."),
+        (join().with_standby_tasks(some("0")), "StandbyTasks must be empty when (re-)joining."),
+        (join().with_topology(None), "Topology must be non-null when (re-)joining."),
+        (join().with_instance_id(Some(StrBytes::new())), "InstanceId can't be empty."),
+        (join().with_warmup_tasks(some("0")), "WarmupTasks must be empty when (re-)joining."),
         (regex(join()), "Regular expressions for source topics are not supported yet."),
-        (Request { member_epoch: 1, ..join() }, "Topology can only be provided when (re-)joining."),
+        (join().with_member_epoch(1), "Topology can only be provided when (re-)joining."),
         (
-            Request { member_epoch: 1, topology: None, standby_tasks: None, ..join() },
+            join().with_member_epoch(1).with_topology(None).with_standby_tasks(None),
             "If one task-type is non-null, all must be non-null.",
         ),
-        (Request { member_epoch: -2, ..join() }, "InstanceId can't be null."),
+        (join().with_member_epoch(-2), "InstanceId can't be null."),
     ];
     for (request, message) in cases {
         let answer = client.call(0, &request).await;
@@ -451,26 +449,27 @@ async fn requests_are_checked() {
         assert_eq!((answer.member_id.as_str(), answer.member_epoch), ("", 0));
     }
     for name in ["__consumer_offsets", "no topic", ".."] {
-        let request = Request { topology: Some(topology(vec![reads("0", &[name])])), ..join() };
+        let request = join().with_topology(Some(topology(vec![reads("0", &[name])])));
         assert_eq!(client.call(0, &request).await.error_code, 130, "{name}");
     }
     let mut fixed = reads("0", &[&source.name]);
     fixed.state_changelog_topics = vec![internal("log").with_partitions(3)];
-    let request = Request { topology: Some(topology(vec![fixed])), ..join() };
+    let request = join().with_topology(Some(topology(vec![fixed])));
     assert_eq!(client.call(0, &request).await.error_code, 130);
     let mut unwritten = reads("0", &[&source.name]);
     unwritten.repartition_source_topics = vec![internal("rep")];
-    let request = Request { topology: Some(topology(vec![unwritten])), ..join() };
+    let request = join().with_topology(Some(topology(vec![unwritten])));
     assert_eq!(client.call(0, &request).await.error_code, 130);
 
     // None of these requests has created the group.
-    let later = |member: &Member, epoch| Request {
-        member_epoch: epoch,
-        topology: None,
-        active_tasks: None,
-        standby_tasks: None,
-        warmup_tasks: None,
-        ..member.request()
+    let later = |member: &Member, epoch| {
+        member
+            .request()
+            .with_member_epoch(epoch)
+            .with_topology(None)
+            .with_active_tasks(None)
+            .with_standby_tasks(None)
+            .with_warmup_tasks(None)
     };
     assert_eq!(client.call(0, &later(&member, 1)).await.error_code, 69);
     assert_eq!(client.call(0, &later(&member, -1)).await.error_code, 69);
@@ -518,8 +517,9 @@ async fn internal_topics_are_created() {
     let source = client.create_topic(3, &[]).await;
     let group_id = quick_group(&mut client).await;
     let (repartition, changelog) = (format!("{group_id}-repartition"), format!("{group_id}-changelog"));
-    let writer = reads("0", &[&source.name]).with_repartition_sink_topics(vec![repartition.clone()]);
-    let compact = KeyValue::default().with_key("cleanup.policy".to_owned()).with_value("compact".to_owned());
+    let writer =
+        reads("0", &[&source.name]).with_repartition_sink_topics(vec![TopicName(text(&repartition))]);
+    let compact = KeyValue::default().with_key("cleanup.policy".into()).with_value("compact".into());
     let reader = reads("1", &[])
         .with_repartition_source_topics(vec![internal(&repartition)])
         .with_state_changelog_topics(vec![internal(&changelog).with_topic_configs(vec![compact])]);
@@ -530,7 +530,7 @@ async fn internal_topics_are_created() {
     assert!(named.starts_with("Internal topics are missing: "), "{named}");
     assert!(named.contains(&repartition) && named.contains(&changelog), "{named}");
     let described = describe(&mut client, &group_id).await;
-    assert_eq!(described.group_state, "NotReady");
+    assert_eq!(described.group_state.as_str(), "NotReady");
 
     member.until(&mut client, |answer, member| codes(answer).is_empty() && member.active.len() == 6).await;
     assert_eq!(partitions(&mut client, &repartition).await, 3);
@@ -540,19 +540,19 @@ async fn internal_topics_are_created() {
     let found = described.topology.unwrap();
     let subtopologies = found.subtopologies.unwrap();
     assert_eq!((found.epoch, subtopologies.len()), (0, 2));
-    assert_eq!(subtopologies[0].source_topics, [source.name.as_str()]);
-    assert_eq!(subtopologies[0].repartition_sink_topics, [repartition.as_str()]);
-    let shown = |topics: &[TopicInfo]| {
-        topics.iter().map(|topic| (topic.name.clone(), topic.partitions)).collect::<Vec<_>>()
+    assert_eq!(subtopologies[0].source_topics, [source.wire_name()]);
+    assert_eq!(subtopologies[0].repartition_sink_topics, [TopicName(text(&repartition))]);
+    let shown = |topics: &[streams_group_describe_response::TopicInfo]| {
+        topics.iter().map(|topic| (topic.name.to_string(), topic.partitions)).collect::<Vec<_>>()
     };
     assert_eq!(shown(&subtopologies[1].repartition_source_topics), [(repartition.clone(), 3)]);
     assert_eq!(shown(&subtopologies[1].state_changelog_topics), [(changelog.clone(), 3)]);
-    assert_eq!(subtopologies[1].state_changelog_topics[0].topic_configs[0].value, "compact");
+    assert_eq!(subtopologies[1].state_changelog_topics[0].topic_configs[0].value.as_str(), "compact");
     let shown = &described.members[0];
-    assert_eq!((&shown.member_id, &shown.process_id), (&member.member_id, &member.process_id));
+    assert_eq!((&*shown.member_id, &*shown.process_id), (&*member.member_id, &*member.process_id));
     assert_eq!((shown.member_epoch, shown.topology_epoch, shown.is_classic), (member.epoch, 0, false));
-    assert_eq!(tasks(&shown.assignment.active_tasks), member.active);
-    assert_eq!(tasks(&shown.target_assignment.active_tasks), member.active);
+    assert_eq!(tasks!(shown.assignment.active_tasks), member.active);
+    assert_eq!(tasks!(shown.target_assignment.active_tasks), member.active);
 
     // If configured, standby tasks are assigned as soon as there is another process.
     configure(&mut client, &group_id, "streams.num.standby.replicas", "1").await;
@@ -603,16 +603,16 @@ async fn endpoints_and_shutdowns_are_sent_to_all_members() {
     let group_id = quick_group(&mut client).await;
     let topology = topology(vec![reads("0", &[&source.name])]);
     let mut first = Member::new(&group_id, topology.clone());
-    first.endpoint = Some(Endpoint::default().with_host("here".to_owned()).with_port(50_000));
+    first.endpoint = Some(Endpoint::default().with_host("here".into()).with_port(50_000));
     let answer = first.beat(&mut client).await;
     assert_eq!((answer.error_code, answer.endpoint_information_epoch), (0, 0));
     let shown = answer.partitions_by_user_endpoint.unwrap();
     assert_eq!((shown.len(), shown[0].user_endpoint.port), (1, 50_000));
-    assert_eq!(shown[0].active_partitions[0].topic, source.name);
+    assert_eq!(shown[0].active_partitions[0].topic, source.wire_name());
     assert_eq!(shown[0].active_partitions[0].partitions, [0, 1]);
     assert_eq!(first.beat(&mut client).await.partitions_by_user_endpoint, None);
     let mut second = Member::new(&group_id, topology);
-    second.endpoint = Some(Endpoint::default().with_host("there".to_owned()).with_port(1));
+    second.endpoint = Some(Endpoint::default().with_host("there".into()).with_port(1));
     settle(&mut client, &mut [&mut first, &mut second], &[(1, 0), (1, 0)]).await;
     second.endpoint_epoch = -1;
     let answer = second.beat(&mut client).await;
@@ -637,12 +637,12 @@ async fn endpoints_and_shutdowns_are_sent_to_all_members() {
 
 fn commit(member: &Member, topic: &Topic, partition: i32, offset: i64) -> OffsetCommitRequest {
     OffsetCommitRequest::default()
-        .with_group_id(member.group_id.clone())
-        .with_member_id(member.member_id.clone())
+        .with_group_id(GroupId(text(&member.group_id)))
+        .with_member_id(text(&member.member_id))
         .with_generation_id_or_member_epoch(member.epoch)
         .with_topics(vec![
             OffsetCommitRequestTopic::default()
-                .with_name(topic.name.clone())
+                .with_name(topic.wire_name())
                 .with_topic_id(topic.id)
                 .with_partitions(vec![
                     OffsetCommitRequestPartition::default()
@@ -658,12 +658,12 @@ async fn committed(client: &mut Client, version: i16, request: &OffsetCommitRequ
 
 async fn fetched(client: &mut Client, member: &Member, topic: &Topic) -> (i16, i64) {
     let asked = OffsetFetchRequestGroup::default()
-        .with_group_id(member.group_id.clone())
-        .with_member_id(Some(member.member_id.clone()))
+        .with_group_id(GroupId(text(&member.group_id)))
+        .with_member_id(Some(text(&member.member_id)))
         .with_member_epoch(member.epoch)
         .with_topics(Some(vec![
             OffsetFetchRequestTopics::default()
-                .with_name(topic.name.clone())
+                .with_name(topic.wire_name())
                 .with_topic_id(topic.id)
                 .with_partition_indexes(vec![0]),
         ]));
@@ -723,7 +723,7 @@ async fn other_group_types_cannot_use_a_streams_group() {
     let delete = DeleteGroupsRequest::default().with_groups_names(vec![group(&group_id)]);
     assert_eq!(client.call(2, &delete).await.results[0].error_code, 68);
     assert_eq!(member.leave(&mut client).await.error_code, 0);
-    assert_eq!(describe(&mut client, &group_id).await.group_state, "Empty");
+    assert_eq!(describe(&mut client, &group_id).await.group_state.as_str(), "Empty");
     assert_eq!(client.call(2, &delete).await.results[0].error_code, 0);
     assert_eq!(describe(&mut client, &group_id).await.error_code, 69);
     server.stop().await;

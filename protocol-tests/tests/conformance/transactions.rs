@@ -378,13 +378,13 @@ async fn commit_offset(
 ) -> i16 {
     let partition = TxnOffsetCommitRequestPartition::default().with_committed_offset(offset);
     let committed = TxnOffsetCommitRequestTopic::default()
-        .with_name(topic.name.clone())
+        .with_name(topic.wire_name())
         .with_topic_id(topic.id)
         .with_partitions(vec![partition]);
     let request = TxnOffsetCommitRequest::default()
-        .with_transactional_id(producer.transactional_id.to_string())
-        .with_group_id(group.to_owned())
-        .with_producer_id(producer.id)
+        .with_transactional_id(TransactionalId(text(&producer.transactional_id)))
+        .with_group_id(GroupId(text(group)))
+        .with_producer_id(producer.id.into())
         .with_producer_epoch(producer.epoch)
         .with_topics(vec![committed]);
     loop {
@@ -403,9 +403,9 @@ async fn committed_offset(
     require_stable: bool,
 ) -> (i64, i16) {
     let asked =
-        OffsetFetchRequestTopics::default().with_name(topic.name.clone()).with_partition_indexes(vec![0]);
+        OffsetFetchRequestTopics::default().with_name(topic.wire_name()).with_partition_indexes(vec![0]);
     let asked =
-        OffsetFetchRequestGroup::default().with_group_id(group.to_owned()).with_topics(Some(vec![asked]));
+        OffsetFetchRequestGroup::default().with_group_id(GroupId(text(group))).with_topics(Some(vec![asked]));
     let request = OffsetFetchRequest::default().with_groups(vec![asked]).with_require_stable(require_stable);
     let mut answer = client.call(8, &request).await;
     let mut group = answer.groups.remove(0);
@@ -463,9 +463,9 @@ async fn transactional_offsets_apply_after_the_commit() {
 
 fn marker(producer: &Producer, epoch: i16, coordinator_epoch: i32, topic: &Topic) -> WritableTxnMarker {
     let topic =
-        WritableTxnMarkerTopic::default().with_name(topic.name.clone()).with_partition_indexes(vec![0]);
+        WritableTxnMarkerTopic::default().with_name(topic.wire_name()).with_partition_indexes(vec![0]);
     WritableTxnMarker::default()
-        .with_producer_id(producer.id)
+        .with_producer_id(producer.id.into())
         .with_producer_epoch(epoch)
         .with_coordinator_epoch(coordinator_epoch)
         .with_topics(vec![topic])

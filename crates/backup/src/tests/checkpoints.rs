@@ -1,15 +1,11 @@
 //! The node's side.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::sync::Arc;
-
-use bytes::Bytes;
 
 use super::{FREELY, Running, assert_fails, contents};
 use crate::Checkpoints;
 use crate::checkpoints::{CHECKPOINTS_MAX, IDLE_MS, PINNED_BYTES_MAX};
-use crate::error::{Result, failed};
 use crate::wire::{BackupRequest, CHUNK_BYTES, Listing};
 use klamm_base::clock::{Clock, MonotonicMs};
 

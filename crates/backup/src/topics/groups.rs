@@ -367,8 +367,8 @@ async fn topology_reads(
     let Some(topology) = described.and_then(|described| described.topology) else { return Ok(false) };
 
     Ok(topology.subtopologies.iter().flatten().any(|subtopology| {
-        subtopology.source_topics.iter().any(|name| name == topic)
-            || subtopology.repartition_source_topics.iter().any(|source| source.name == topic)
+        subtopology.source_topics.iter().any(|name| name.as_str() == topic)
+            || subtopology.repartition_source_topics.iter().any(|source| source.name.as_str() == topic)
     }))
 }
 
@@ -392,7 +392,9 @@ async fn consumers_subscribe(
         let mut bytes = member.member_metadata;
         let Ok(version) = consumer_protocol::version(&mut bytes) else { continue };
         let subscription = ConsumerProtocolSubscription::decode(&mut bytes, version);
-        if subscription.is_ok_and(|subscription| subscription.topics.iter().any(|name| name == topic)) {
+        if subscription
+            .is_ok_and(|subscription| subscription.topics.iter().any(|name| name.as_str() == topic))
+        {
             return Ok(true);
         }
     }

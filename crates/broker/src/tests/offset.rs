@@ -10,6 +10,7 @@ use uuid::Uuid;
 
 use super::cluster::{Cluster, eventually, settings};
 use crate::{AdminListen, Broker, Settings, Startup};
+use kafka_protocol::messages::GroupId;
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::testing::PATIENCE;
@@ -27,7 +28,7 @@ async fn fetch_offsets(broker: &Broker) -> Option<ErrorCode> {
     let address = Address { host: "127.0.0.1".into(), port: broker.kafka_addr().port() };
     let peer = Peer::new(address, PeerOptions::new("consumer", Clock::system()));
     let request = OffsetFetchRequest::default()
-        .with_group_id(GROUP.to_owned())
+        .with_group_id(GroupId(GROUP.to_owned().into()))
         .with_topics(None)
         .with_require_stable(true);
     let timeout_ms = PATIENCE.as_millis().try_into().unwrap();

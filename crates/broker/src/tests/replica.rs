@@ -105,7 +105,7 @@ async fn register(broker: &Broker, peer: &Peer) {
     assert_eq!(registered.error_code, 0);
     for want_fence in [true, false] {
         let request = BrokerHeartbeatRequest::default()
-            .with_broker_id(FOLLOWER)
+            .with_broker_id(FOLLOWER.into())
             .with_broker_epoch(registered.broker_epoch)
             .with_current_metadata_offset(Offset::MAX)
             .with_want_fence(want_fence);

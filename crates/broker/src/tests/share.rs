@@ -11,6 +11,7 @@ use tokio::task::JoinHandle;
 use uuid::Uuid;
 
 use super::cluster::{Cluster, TOPIC, eventually};
+use kafka_protocol::messages::GroupId;
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::testing::PATIENCE;
@@ -147,7 +148,9 @@ async fn share_consumers_are_disconnected_while_a_stopping_broker_still_answers(
         let address = Address { host: "127.0.0.1".into(), port: broker.kafka_addr().port() };
         Peer::new(address, PeerOptions::new("consumer", Clock::system()))
     };
-    let fetch = ShareFetchRequest::default().with_group_id(Some("g".into())).with_member_id(Some("m".into()));
+    let fetch = ShareFetchRequest::default()
+        .with_group_id(Some(GroupId("g".into())))
+        .with_member_id(Some("m".into()));
     let consumer = connect();
     assert_eq!(consumer.call(fetch, 1..=1, 60_000).await.unwrap().response.error_code, 0);
 
@@ -155,7 +158,7 @@ async fn share_consumers_are_disconnected_while_a_stopping_broker_still_answers(
 
     // The session ends with its connection. The Java client reports that as NOT_LEADER_OR_FOLLOWER.
     let acknowledge = ShareAcknowledgeRequest::default()
-        .with_group_id(Some("g".into()))
+        .with_group_id(Some(GroupId("g".into())))
         .with_member_id(Some("m".into()))
         .with_share_session_epoch(i32::MAX);
     let reconnected = connect();

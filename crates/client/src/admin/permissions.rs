@@ -33,9 +33,10 @@ pub async fn missing_on_topic(
 /// True if the user may set a group's offsets. Any broker checks that before it refuses a partition that cannot exist.
 pub async fn may_commit(cluster: &Cluster, group: &str, topic: &str) -> Result<bool, Failure> {
     let partition = OffsetCommitRequestPartition::default().with_partition_index(-1);
-    let topic =
-        OffsetCommitRequestTopic::default().with_name(TopicName(text(&topic))).with_partitions(vec![partition]);
-    let request = OffsetCommitRequest::default().with_group_id(GroupId(text(&group))).with_topics(vec![topic]);
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(TopicName(text(topic)))
+        .with_partitions(vec![partition]);
+    let request = OffsetCommitRequest::default().with_group_id(GroupId(text(group))).with_topics(vec![topic]);
 
     // Version 10 has topic ids in place of names.
     let response = cluster.ask_in(request, 2..=9).await?;

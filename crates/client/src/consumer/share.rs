@@ -23,11 +23,9 @@ use crate::failure::{Failure, check};
 use crate::partition::{self, check_crc, invalid};
 use crate::text;
 use kafka_protocol::messages::share_acknowledge_request::{
- AcknowledgementBatch,    AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest,
+    AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
 };
-use kafka_protocol::messages::share_fetch_request::{
-    FetchPartition, FetchTopic, ShareFetchRequest,
-};
+use kafka_protocol::messages::share_fetch_request::{FetchPartition, FetchTopic, ShareFetchRequest};
 use kafka_protocol::messages::share_fetch_response::{AcquiredRecords, ShareFetchResponse};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, TopicPartition, kafka_id, random_kafka_id};

@@ -211,7 +211,7 @@ pub async fn describe_streams(
     cluster: &Cluster,
     id: &str,
 ) -> Result<streams_group_describe_response::DescribedGroup, Failure> {
-    let request = StreamsGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(&id))]);
+    let request = StreamsGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(id))]);
     cluster
         .ask_coordinator(Coordinator::Group, id, request, |response| {
             let group = only(response.groups, id)?;
@@ -348,8 +348,9 @@ pub async fn committed_at(
         ids: Vec<String>,
     ) -> BoxFuture<'_, Result<ByGroup<(CommittedPosition, String)>, Failure>> {
         Box::pin(async move {
-            let group =
-                |id: String| OffsetFetchRequestGroup::default().with_group_id(GroupId(id.into())).with_topics(None);
+            let group = |id: String| {
+                OffsetFetchRequestGroup::default().with_group_id(GroupId(id.into())).with_topics(None)
+            };
             let request = OffsetFetchRequest::default().with_groups(ids.into_iter().map(group).collect());
             // Version 10 has topic ids in place of names.
             let response = cluster.call_in(&*cluster.elected_peer(node)?, request, 8..=9).await?;
@@ -367,7 +368,10 @@ pub async fn committed_at(
                             partition: fetched.partition_index,
                         };
                         if committed.offset >= 0 {
-                            offsets.insert(partition, (committed, fetched.metadata.unwrap_or_default().to_string()));
+                            offsets.insert(
+                                partition,
+                                (committed, fetched.metadata.unwrap_or_default().to_string()),
+                            );
                         }
                     }
                 }
@@ -441,7 +445,9 @@ pub async fn commit_with_metadata(
             let mut topics: Vec<OffsetCommitRequestTopic> = Vec::new();
             for (partition, (committed, metadata)) in offsets {
                 if topics.last().is_none_or(|topic| topic.name.as_str() != &*partition.topic) {
-                    topics.push(OffsetCommitRequestTopic::default().with_name(TopicName(text(&partition.topic))));
+                    topics.push(
+                        OffsetCommitRequestTopic::default().with_name(TopicName(text(&partition.topic))),
+                    );
                 }
                 if let Some(topic) = topics.last_mut() {
                     topic.partitions.push(
@@ -455,7 +461,7 @@ pub async fn commit_with_metadata(
             }
 
             let request = OffsetCommitRequest::default()
-                .with_group_id(GroupId(text(&group)))
+                .with_group_id(GroupId(text(group)))
                 .with_generation_id_or_member_epoch(committer.generation)
                 .with_member_id(committer.member_id.clone().into())
                 .with_group_instance_id(committer.instance_id.clone().map(Into::into))

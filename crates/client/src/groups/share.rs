@@ -62,8 +62,9 @@ pub async fn offsets_at(
     node: klamm_base::types::NodeId,
     ids: Vec<String>,
 ) -> Result<super::ByGroup<ShareOffset>, Failure> {
-    let group =
-        |id: String| DescribeShareGroupOffsetsRequestGroup::default().with_group_id(GroupId(id.into())).with_topics(None);
+    let group = |id: String| {
+        DescribeShareGroupOffsetsRequestGroup::default().with_group_id(GroupId(id.into())).with_topics(None)
+    };
     let groups = ids.into_iter().map(group).collect();
     let request = DescribeShareGroupOffsetsRequest::default().with_groups(groups);
     let response = cluster.call(&*cluster.elected_peer(node)?, request).await?;

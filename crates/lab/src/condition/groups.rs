@@ -78,15 +78,15 @@ impl LabGroup {
         let subtopologies = group.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
         let topics = subtopologies.into_iter().flat_map(|subtopology| {
             let repartitioned = subtopology.repartition_source_topics.into_iter().map(|topic| topic.name);
-            subtopology.source_topics.into_iter().chain(repartitioned)
+            subtopology.source_topics.into_iter().chain(repartitioned).map(|name| name.to_string())
         });
-        let members = group
-            .members
-            .into_iter()
-            .map(|member| LabGroupMember { id: member.member_id, client_id: member.client_id });
+        let members = group.members.into_iter().map(|member| LabGroupMember {
+            id: member.member_id.to_string(),
+            client_id: member.client_id.to_string(),
+        });
         Ok(Self {
             kind: LabGroupKind::Streams,
-            state: group.group_state,
+            state: group.group_state.to_string(),
             members: members.collect(),
             topics: topics.collect(),
         })

@@ -63,8 +63,8 @@ async fn leave(cluster: &Cluster, group: &str, kind: LabGroupKind, member: &str)
         }
         LabGroupKind::Streams => {
             let request = StreamsGroupHeartbeatRequest::default()
-                .with_group_id(group.to_owned())
-                .with_member_id(member.to_owned())
+                .with_group_id(GroupId(text(group)))
+                .with_member_id(text(member))
                 .with_member_epoch(LEAVE_EPOCH);
             cluster
                 .ask_coordinator(Coordinator::Group, group, request, |response| {

@@ -8,6 +8,8 @@ use crate::Lab;
 use crate::clock::ClockChange;
 use crate::cluster::{ClusterSpec, VirtualCluster};
 use crate::condition::{WaitCondition, lag};
+use kafka_protocol::messages::GroupId;
+use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::streams_group_heartbeat_request::{
     StreamsGroupHeartbeatRequest, Subtopology, Topology,
 };
@@ -36,17 +38,18 @@ async fn start() -> (Arc<Lab>, Arc<VirtualCluster>) {
 
 /// Joins the group `app` with a topology that reads one topic. Returns the number of the member's tasks.
 async fn join(cluster: &VirtualCluster, member: &str, topic: &str) -> usize {
-    let subtopology =
-        Subtopology::default().with_subtopology_id("0".to_owned()).with_source_topics(vec![topic.to_owned()]);
+    let subtopology = Subtopology::default()
+        .with_subtopology_id("0".into())
+        .with_source_topics(vec![TopicName(topic.to_owned().into())]);
     let request = StreamsGroupHeartbeatRequest::default()
-        .with_group_id("app".to_owned())
-        .with_member_id(member.to_owned())
+        .with_group_id(GroupId("app".into()))
+        .with_member_id(member.to_owned().into())
         .with_rebalance_timeout_ms(60_000)
         .with_topology(Some(Topology::default().with_subtopologies(vec![subtopology])))
         .with_active_tasks(Some(Vec::new()))
         .with_standby_tasks(Some(Vec::new()))
         .with_warmup_tasks(Some(Vec::new()))
-        .with_process_id(Some(member.to_owned()));
+        .with_process_id(Some(member.to_owned().into()));
     let client = &cluster.client().await.expect("a client");
     let joined = client.ask_coordinator(Coordinator::Group, "app", request, |response| {
         check(response.error_code, response.error_message.as_deref()).map(|()| response.active_tasks)

@@ -19,7 +19,7 @@
 //! - The types are those that implement [`WireField`]: `bool`, numbers, `Uuid`, `String`, `Bytes`, `Vec<T>`,
 //!   other structs, and `Option` of a string, bytes, an array or a struct that can be null.
 //! - Brackets hold properties, separated by commas: the versions that have the field (`1..` or `0..=2`, by
-//!   default all), `tag N` for a tagged field, `nullable 2..` if only some versions allow null, and
+//!   default all), `tag N` for a tagged field, and
 //!   `ignorable` if a value is dropped in a version without the field, where it otherwise is an error.
 //! - A default follows after `=`, if it is not zero or empty. As in Kafka's schemas, a nullable field without
 //!   `= None` is empty by default, not null.
@@ -98,7 +98,6 @@ pub type UnknownTag = (u32, Bytes);
 #[derive(Debug, Clone, Copy)]
 pub struct FieldSpec {
     versions: (i16, i16),
-    nullable: (i16, i16),
     tag: Option<u32>,
     ignorable: bool,
 }
@@ -109,17 +108,11 @@ const fn within(range: (i16, i16), version: i16) -> bool {
 
 impl FieldSpec {
     /// Untagged field of all versions.
-    pub const PLAIN: Self =
-        Self { versions: (0, i16::MAX), nullable: (0, i16::MAX), tag: None, ignorable: false };
+    pub const PLAIN: Self = Self { versions: (0, i16::MAX), tag: None, ignorable: false };
 
     /// Limits the field to these versions.
     pub const fn versions(self, first: i16, last: i16) -> Self {
         Self { versions: (first, last), ..self }
-    }
-
-    /// Allows null in these versions only.
-    pub const fn nullable(self, first: i16, last: i16) -> Self {
-        Self { nullable: (first, last), ..self }
     }
 
     /// Makes it a tagged field.
@@ -151,11 +144,6 @@ impl FieldSpec {
     pub const fn refuses(self, form: WireFormat) -> bool {
         !self.ignorable && !within(self.versions, form.version)
     }
-
-    /// True if null is allowed.
-    pub const fn may_be_null(self, form: WireFormat) -> bool {
-        within(self.nullable, form.version)
-    }
 }
 
 /// Name of a field, for errors.
@@ -163,21 +151,6 @@ impl FieldSpec {
 pub struct FieldName {
     pub message: &'static str,
     pub field: &'static str,
-}
-
-/// Decodes a field of the body.
-pub fn read_field<T: WireField>(
-    buf: &mut Bytes,
-    spec: FieldSpec,
-    field_name: FieldName,
-    form: WireFormat,
-) -> Result<T, DecodeError> {
-    let value = T::read(buf, form)?;
-    if value.is_null() && !spec.may_be_null(form) {
-        let FieldName { message, field } = field_name;
-        return Err(DecodeError::NullField { message, field, version: form.version });
-    }
-    Ok(value)
 }
 
 /// Encodes a field of the body. If this version does not have it, the field must have its default.
@@ -193,9 +166,6 @@ pub fn write_field<T: WireField + PartialEq>(
     let version = form.version;
 
     if spec.in_body(form) {
-        if value.is_null() && !spec.may_be_null(form) {
-            return Err(EncodeError::NullField { message, field, version });
-        }
         value.write(sink, form)
     } else if spec.refuses(form) && value != default {
         Err(EncodeError::UnsupportedField { message, field, version })
@@ -303,7 +273,7 @@ pub fn write_nullable_struct<T: WireField>(
     }
 }
 
-/// Declares message bodies and log records. See the [module](self).
+/// Declares log records and the bodies of removed versions. See the [module](self).
 #[macro_export]
 macro_rules! schema {
     // Properties in brackets, one by one.
@@ -311,12 +281,6 @@ macro_rules! schema {
     (@munch ($spec:expr) , $($rest:tt)*) => { schema!(@munch ($spec) $($rest)*) };
     (@munch ($spec:expr) tag $tag:literal $($rest:tt)*) => { schema!(@munch ($spec.tagged($tag)) $($rest)*) };
     (@munch ($spec:expr) ignorable $($rest:tt)*) => { schema!(@munch ($spec.ignorable()) $($rest)*) };
-    (@munch ($spec:expr) nullable $first:literal ..= $last:literal $($rest:tt)*) => {
-        schema!(@munch ($spec.nullable($first, $last)) $($rest)*)
-    };
-    (@munch ($spec:expr) nullable $first:literal .. $($rest:tt)*) => {
-        schema!(@munch ($spec.nullable($first, i16::MAX)) $($rest)*)
-    };
     (@munch ($spec:expr) $first:literal ..= $last:literal $($rest:tt)*) => {
         schema!(@munch ($spec.versions($first, $last)) $($rest)*)
     };
@@ -391,9 +355,7 @@ macro_rules! schema {
                 fn read(buf: &mut ::bytes::Bytes, form: WireFormat) -> Result<Self, DecodeError> {
                     let mut value = Self::default();
                     $(if schema!(@spec $($($spec)*)?).in_body(form) {
-                        let spec = schema!(@spec $($($spec)*)?);
-                        let field_name = schema!(@field_name $name $field);
-                        value.$field = rt::read_field(buf, spec, field_name, form)?;
+                        value.$field = WireField::read(buf, form)?;
                     })*
                     if form.flexible {
                         value.unknown_tagged_fields = rt::read_tags(buf)?;

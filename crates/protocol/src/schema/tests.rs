@@ -20,7 +20,7 @@ schema! {
         topic_id: Uuid [1..],
         old: i16 [0..=1] = 7,
         hint: i32 [3.., ignorable] = -1,
-        late_null: Option<String> [nullable 2..],
+        optional: Option<String>,
         parts: Vec<Part>,
         leader: Option<Part> [2.., tag 4] = None,
         elr: Option<Vec<i32>> [2.., tag 1] = None,
@@ -62,7 +62,7 @@ fn every_version_is_decoded() {
             sample.parts[0].directories.push(Uuid::from_u128(1));
         }
         if version >= 2 {
-            sample.late_null = None;
+            sample.optional = None;
             sample.leader = Some(Part::default());
             sample.elr = Some(vec![3]);
             sample.unknown_tagged_fields = vec![(2, Bytes::from_static(b"u")), (9, Bytes::new())];
@@ -78,7 +78,7 @@ fn every_version_is_decoded() {
 
 #[test]
 fn the_flexible_encoding_is_byte_exact() {
-    let mut sample = Sample { name: "ab".into(), late_null: None, elr: Some(vec![3]), ..Default::default() };
+    let mut sample = Sample { name: "ab".into(), optional: None, elr: Some(vec![3]), ..Default::default() };
     sample.unknown_tagged_fields = vec![(2, Bytes::from_static(b"u"))];
     let mut want = vec![0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0];
     want.extend([0; 8]);
@@ -102,11 +102,9 @@ fn a_value_without_a_field_is_refused_unless_it_is_ignorable() {
 }
 
 #[test]
-fn null_is_allowed_only_in_the_declared_versions() {
-    let null = Sample { late_null: None, ..sample() };
-    let refused = EncodeError::NullField { message: "Sample", field: "late_null", version: 1 };
-    assert_eq!(null.encode(&mut BytesMut::new(), 1), Err(refused));
-    assert_eq!(Sample::decode(&mut encoded(&null, 2), 2).unwrap().late_null, None);
+fn null_is_allowed_only_for_an_option() {
+    let null = Sample { optional: None, ..sample() };
+    assert_eq!(Sample::decode(&mut encoded(&null, 2), 2).unwrap().optional, None);
     let mut bytes = Bytes::from_static(&[0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff]);
     assert_eq!(Sample::decode(&mut bytes, 0), Err(DecodeError::Null));
 }

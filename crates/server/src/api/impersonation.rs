@@ -19,8 +19,7 @@ pub(super) fn begin(
     context: &RequestContext,
     request: &ApiVersionsRequest,
 ) -> Result<Option<Bytes>, ErrorCode> {
-    let Some(field) = request.unknown_tagged_fields.get(&i32::from(TAG))
-    else {
+    let Some(field) = request.unknown_tagged_fields.get(&i32::from(TAG)) else {
         return Ok(None);
     };
 

@@ -6,13 +6,11 @@ use futures_util::future::BoxFuture;
 use super::chunk::ResponseChunk;
 use super::context::Disconnect;
 use crate::node::fetch_bounds::UnsentBytes;
-use klamm_base::varint;
 use klamm_base::metrics::FetchSender;
+use klamm_base::varint;
 use klamm_protocol::header::{RequestHeader, encode_response_header, response_header_size};
-use klamm_protocol::messages::Response;
+use klamm_protocol::messages::{Response, ShareFetchResponse};
 use klamm_protocol::removed::Translation;
-use klamm_protocol::schema::Schema;
-use klamm_protocol::wire::{self, WireFormat};
 
 const FETCH: i16 = 1;
 const API_VERSIONS: i16 = 18;
@@ -71,26 +69,37 @@ impl EncodedResponse {
         })
     }
 
-    /// Like [`Self::response`], but does not copy the field of the response that is the buffer `shared`.
-    pub(super) fn response_around<R: Schema>(
+    /// Like [`Self::response`], but does not copy the records of the partition that has the buffer `shared`.
+    pub(super) fn response_around(
         header: &RequestHeader,
-        response: &R,
+        mut response: ShareFetchResponse,
         shared: &Bytes,
     ) -> Result<Self, Disconnect> {
-        let key = header.api_key;
-        let version = header.api_version;
-        let failed = |reason: String| Disconnect::unencodable(format!("api key {key}: {reason}"));
-        let body_bytes = Schema::size(response, version).map_err(|error| failed(error.to_string()))?;
-        let bytes = response_header_size(key, version) + body_bytes;
-        let length = i32::try_from(bytes).map_err(|_| failed(format!("{bytes} bytes")))?;
+        let is_shared = |records: &Bytes| std::ptr::eq(&records[..], &shared[..]);
+        let position = response.responses.iter().enumerate().find_map(|(index, topic)| {
+            let mut partitions = topic.partitions.iter();
+            Some((index, partitions.position(|partition| partition.records.as_ref().is_some_and(is_shared))?))
+        });
+        let Some((topic, partition)) = position else { return Self::response(header, &response) };
 
-        let mut sink = SplitSink { shared, pieces: Vec::new(), last: BytesMut::new() };
-        sink.last.put_i32(length);
-        encode_response_header(&mut sink.last, key, version, header.correlation_id);
-        let form = WireFormat { version, flexible: version >= R::FLEXIBLE_SINCE };
-        response.write(&mut sink, form).map_err(|error| failed(error.to_string()))?;
-        sink.pieces.push(sink.last.freeze());
-        Ok(Self::from_pieces(sink.pieces))
+        // The codec does not tell where it writes a field. Null and empty records differ only in their one byte of length.
+        response.responses[topic].partitions[partition].records = None;
+        let with_null = Self::response(header, &response)?.head;
+        response.responses[topic].partitions[partition].records = Some(Bytes::new());
+        let with_empty = Self::response(header, &response)?.head;
+        let field_at = with_null.iter().zip(&with_empty).position(|(null, empty)| null != empty);
+        let field_at =
+            field_at.ok_or_else(|| Disconnect::unencodable("ShareFetch response without records"))?;
+
+        let mut before = BytesMut::from(&with_empty[..field_at]);
+        varint::encode(shared.len() as u64 + 1, |byte| before.put_u8(byte));
+        let after = with_empty.slice(field_at + 1..);
+
+        let bytes = before.len() - 4 + shared.len() + after.len();
+        let length = i32::try_from(bytes)
+            .map_err(|_| Disconnect::unencodable(format!("ShareFetch response of {bytes} bytes")))?;
+        before[..4].copy_from_slice(&length.to_be_bytes());
+        Ok(Self::from_pieces(vec![before.freeze(), shared.clone(), after]))
     }
 
     /// Creates a response from encoded pieces: length, header and body.
@@ -251,23 +260,6 @@ impl EncodedResponse {
     }
 }
 
-/// Encoded bytes, among which one buffer is a piece of its own.
-struct SplitSink<'a> {
-    shared: &'a Bytes,
-    pieces: Vec<Bytes>,
-    last: BytesMut,
-}
-
-impl wire::Sink for SplitSink<'_> {
-    fn put(&mut self, bytes: &[u8]) {
-        if std::ptr::eq(bytes, &self.shared[..]) {
-            self.pieces.extend([self.last.split().freeze(), self.shared.clone()]);
-        } else {
-            self.last.extend_from_slice(bytes);
-        }
-    }
-}
-
 /// Position of the throttle time in a response after its length; `None` if there is none. The position in a Produce
 /// response depends on its content, so its handler provides it.
 fn throttle_at(key: i16, version: i16, frame: &[u8]) -> Option<usize> {
@@ -311,19 +303,19 @@ mod tests {
     use super::*;
     use crate::api::{advertised, throttled_default};
     use kafka_protocol::messages::share_fetch_response::{PartitionData, ShareFetchableTopicResponse};
-    use klamm_protocol::messages::ShareFetchResponse;
 
     #[test]
     fn a_shared_buffer_is_not_copied() {
         let shared = Bytes::from(vec![7; 1_000]);
-        let partition = |records| PartitionData::default().with_records(records);
+        let partition = |records| PartitionData::default().with_records(Some(records));
         let partitions =
             vec![partition(shared.slice(..10)), partition(shared.clone()), partition(Bytes::new())];
         let topic = ShareFetchableTopicResponse::default().with_partitions(partitions);
         let response = ShareFetchResponse::default().with_responses(vec![topic]);
         let header = RequestHeader { api_key: 78, api_version: 2, correlation_id: 9, client_id: None };
 
-        let mut split = EncodedResponse::response_around(&header, &response, &shared).expect("it is valid");
+        let mut split =
+            EncodedResponse::response_around(&header, response.clone(), &shared).expect("it is valid");
         let mut whole = EncodedResponse::response(&header, &response).expect("it is valid");
         assert_eq!(split.chunk(2).map(|chunk| chunk.as_ptr()), Some(shared.as_ptr()));
         assert!(split.set_throttle_ms(78, 2, 5) && whole.set_throttle_ms(78, 2, 5));

@@ -141,10 +141,8 @@ fn check_batches(batches: &[Acknowledgement], version: i16, is_renew: bool) -> R
     let mut previous_last_offset = -1;
     for batch in batches {
         let types = &batch.types;
-        let is_in_order =
-            previous_last_offset <= batch.first && batch.first <= batch.last;
-        let offset_delta =
-            batch.last.checked_sub(batch.first).and_then(|delta| usize::try_from(delta).ok());
+        let is_in_order = previous_last_offset <= batch.first && batch.first <= batch.last;
+        let offset_delta = batch.last.checked_sub(batch.first).and_then(|delta| usize::try_from(delta).ok());
         let has_enough_types = types.len() == 1 || offset_delta.is_some_and(|delta| delta + 1 == types.len());
         let has_valid_types =
             types.iter().all(|kind| (0..=kind_max).contains(kind) && (*kind != RENEW || is_renew));

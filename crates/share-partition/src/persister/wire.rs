@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use kafka_protocol::messages::{
-read_share_group_state_summary_request as summary, write_share_group_state_request as write,    delete_share_group_state_request as delete, initialize_share_group_state_request as initialize,
+    delete_share_group_state_request as delete, initialize_share_group_state_request as initialize,
     read_share_group_state_request as read, read_share_group_state_response,
+    read_share_group_state_summary_request as summary, read_share_group_state_summary_response,
+    write_share_group_state_request as write,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
@@ -178,7 +180,7 @@ fn state(result: read_share_group_state_response::PartitionResult) -> Result<Sha
 }
 
 fn summary_response(
-    result: &summary::PartitionDataResult,
+    result: &read_share_group_state_summary_response::PartitionResult,
 ) -> Result<ShareStateResponse, ApiError> {
     if let Some(error) = failure(result.error_code, result.error_message.as_deref()) {
         return Err(error);
@@ -253,13 +255,27 @@ fn write_request(group_id: &str, queries: &[StateQuery]) -> WriteShareGroupState
         | ShareStateRequest::Delete
         | ShareStateRequest::ReadSummary { .. } => None,
     });
-    let topics = topics.into_iter().map(|(topic_id, partitions)| write::WriteStateData::default().with_topic_id(topic_id).with_partitions(partitions));
+    let topics = topics.into_iter().map(|(topic_id, partitions)| {
+        write::WriteStateData::default().with_topic_id(topic_id).with_partitions(partitions)
+    });
     WriteShareGroupStateRequest::default().with_group_id(wire_group(group_id)).with_topics(topics.collect())
 }
 
 fn written(partition: i32, update: &StateUpdate) -> write::PartitionData {
-    let batches = update.batches.iter().map(|batch| write::StateBatch::default().with_first_offset(batch.first_offset).with_last_offset(batch.last_offset).with_delivery_state(batch.delivery_state).with_delivery_count(batch.delivery_count));
-    write::PartitionData::default().with_partition(partition).with_state_epoch(update.state_epoch).with_leader_epoch(update.leader_epoch).with_start_offset(update.start_offset).with_delivery_complete_count(update.delivery_complete_count).with_state_batches(batches.collect())
+    let batches = update.batches.iter().map(|batch| {
+        write::StateBatch::default()
+            .with_first_offset(batch.first_offset)
+            .with_last_offset(batch.last_offset)
+            .with_delivery_state(batch.delivery_state)
+            .with_delivery_count(batch.delivery_count)
+    });
+    write::PartitionData::default()
+        .with_partition(partition)
+        .with_state_epoch(update.state_epoch)
+        .with_leader_epoch(update.leader_epoch)
+        .with_start_offset(update.start_offset)
+        .with_delivery_complete_count(update.delivery_complete_count)
+        .with_state_batches(batches.collect())
 }
 
 fn delete_request(group_id: &str, queries: &[StateQuery]) -> DeleteShareGroupStateRequest {
@@ -273,13 +289,17 @@ fn delete_request(group_id: &str, queries: &[StateQuery]) -> DeleteShareGroupSta
 
 fn summary_request(group_id: &str, queries: &[StateQuery]) -> ReadShareGroupStateSummaryRequest {
     let topics = by_topic(queries, |partition, request| match request {
-        ShareStateRequest::ReadSummary { leader_epoch } => Some(summary::PartitionData::default().with_partition(partition).with_leader_epoch(*leader_epoch)),
+        ShareStateRequest::ReadSummary { leader_epoch } => {
+            Some(summary::PartitionData::default().with_partition(partition).with_leader_epoch(*leader_epoch))
+        }
         ShareStateRequest::Initialize { .. }
         | ShareStateRequest::Read { .. }
         | ShareStateRequest::Write(_)
         | ShareStateRequest::Delete => None,
     });
-    let topics = topics.into_iter().map(|(topic_id, partitions)| summary::ReadStateSummaryData::default().with_topic_id(topic_id).with_partitions(partitions));
+    let topics = topics.into_iter().map(|(topic_id, partitions)| {
+        summary::ReadStateSummaryData::default().with_topic_id(topic_id).with_partitions(partitions)
+    });
     ReadShareGroupStateSummaryRequest::default()
         .with_group_id(wire_group(group_id))
         .with_topics(topics.collect())

@@ -44,7 +44,11 @@ async fn locate(
                     let replica = TopicPartition { topic: topic.name.as_str().into(), partition: id };
                     if let Some(location) = locations.get_mut(&(replica, broker)) {
                         let path = Some(directory.log_dir.clone());
-                        if partition.is_future_key { location.future = path.as_deref().map(str::to_owned) } else { location.current = path.as_deref().map(str::to_owned) }
+                        if partition.is_future_key {
+                            location.future = path.as_deref().map(str::to_owned)
+                        } else {
+                            location.current = path.as_deref().map(str::to_owned)
+                        }
                     }
                 }
             }

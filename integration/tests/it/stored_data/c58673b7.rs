@@ -8,8 +8,9 @@ use std::thread;
 use integration::cluster::network::{Network, run_isolated};
 use integration::{Klamm, until};
 use klamm_base::clock::Clock;
+use klamm_base::meta_properties::StoreOptions;
 use klamm_log::{LogManager, LogSettings, Partition};
-use klamm_storage::{Store, StoreOptions};
+use klamm_storage::Store;
 
 use super::cd406845::entries;
 use super::format_3::{ADMIN, check_tiered, restore, visible_to};

@@ -79,7 +79,7 @@ struct Table {
     updates: usize,
 }
 
-fn totals(orders: &[Order]) -> Table {
+fn totals(orders: &[Order<'_>]) -> Table {
     let mut rows = Vec::new();
     for (customer, orders) in by_customer(orders) {
         let mut items = Vec::new();
@@ -121,14 +121,14 @@ fn totals(orders: &[Order]) -> Table {
     Table { rows, updates: orders.len() }
 }
 
-fn window_row(orders: &[Order], start_ms: i64, end_ms: i64) -> Value {
+fn window_row(orders: &[Order<'_>], start_ms: i64, end_ms: i64) -> Value {
     let units: i64 = orders.iter().map(|order| order.units).sum();
     let items: BTreeSet<_> = orders.iter().map(|order| order.item).collect();
     json!({"NAME": orders[0].customer, "SINCE": start_ms, "TILL": end_ms, "UNITS": units, "KINDS": items.len()})
 }
 
 /// The windows of `WINDOW_MS` that start at the multiples of `advance_ms`.
-fn fixed_windows(orders: &[Order], advance_ms: i64) -> Table {
+fn fixed_windows(orders: &[Order<'_>], advance_ms: i64) -> Table {
     let mut windows = BTreeMap::<_, Vec<_>>::new();
     for order in orders {
         let mut start_ms = order.placed_ms - order.placed_ms % advance_ms;
@@ -147,8 +147,8 @@ fn fixed_windows(orders: &[Order], advance_ms: i64) -> Table {
 }
 
 /// The closed tumbling windows, without the orders that arrived after their window had closed.
-fn tumbling(orders: &[Order]) -> Table {
-    let closing_ms = |order: &Order| order.placed_ms - order.placed_ms % WINDOW_MS + WINDOW_MS + GRACE_MS;
+fn tumbling(orders: &[Order<'_>]) -> Table {
+    let closing_ms = |order: &Order<'_>| order.placed_ms - order.placed_ms % WINDOW_MS + WINDOW_MS + GRACE_MS;
     let mut stream_time_ms = 0;
     let mut counted = Vec::new();
     for order in orders {
@@ -163,7 +163,7 @@ fn tumbling(orders: &[Order]) -> Table {
     Table { updates: rows.len(), rows }
 }
 
-fn sessions(orders: &[Order]) -> Table {
+fn sessions(orders: &[Order<'_>]) -> Table {
     let mut rows = Vec::new();
     for mut orders in by_customer(orders).into_values() {
         orders.sort_by_key(|order| order.placed_ms);

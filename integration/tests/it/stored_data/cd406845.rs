@@ -9,9 +9,10 @@ use bytes::Bytes;
 use integration::cluster::Cluster;
 use integration::http::get;
 use klamm_base::clock::Clock;
+use klamm_base::meta_properties::StoreOptions;
 use klamm_log::{LogManager, LogSettings, ReadUpTo};
 use klamm_protocol::batch::BatchView;
-use klamm_storage::{Store, StoreOptions};
+use klamm_storage::Store;
 
 use super::Fixture;
 use super::format_3::{ADMIN, check_backup, check_revocation, restore, visible_to};

@@ -1,6 +1,7 @@
 //! Events, errors and lag of groups, and the history of throughput.
 
 use kafka_protocol::messages::AlterShareGroupOffsetsRequest;
+use kafka_protocol::messages::GroupId;
 use kafka_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
@@ -79,12 +80,12 @@ async fn a_classic_group_has_a_timeline_and_explained_errors() {
     node.call(LeaveGroupRequest::default().with_group_id(text(GROUP)).with_members(vec![leaving]), 5).await;
     let partitions = vec![OffsetCommitRequestPartition::default()];
     let topics =
-        vec![OffsetCommitRequestTopic::default().with_name("orders".into()).with_partitions(partitions)];
+        vec![OffsetCommitRequestTopic::default().with_name(text("orders")).with_partitions(partitions)];
     let (group_id, member_id) = (GROUP.to_owned(), member_id.to_string());
     node.call(
         OffsetCommitRequest::default()
-            .with_group_id(group_id)
-            .with_member_id(member_id)
+            .with_group_id(GroupId(group_id.into()))
+            .with_member_id(member_id.into())
             .with_generation_id_or_member_epoch(1)
             .with_topics(topics),
         8,
@@ -139,9 +140,9 @@ async fn consumer_share_and_streams_groups_have_timelines() {
     let share = ShareGroupHeartbeatRequest::default().with_group_id(text("share")).with_member_id(text("a"));
     node.call(share.clone().with_subscribed_topic_names(Some(vec![text("orders")])), 1).await;
     let part =
-        Subtopology::default().with_subtopology_id("0".into()).with_source_topics(vec!["orders".into()]);
+        Subtopology::default().with_subtopology_id("0".into()).with_source_topics(vec![text("orders")]);
     let streams = StreamsGroupHeartbeatRequest::default()
-        .with_group_id("streams".into())
+        .with_group_id(text("streams"))
         .with_member_id("a".into())
         .with_rebalance_timeout_ms(60_000)
         .with_topology(Some(Topology::default().with_subtopologies(vec![part])))

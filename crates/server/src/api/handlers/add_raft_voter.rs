@@ -19,7 +19,7 @@ pub(in crate::api) async fn handle(
         let error_message = Some(sentence(code).to_owned());
         return Ok(AddRaftVoterResponse::default()
             .with_error_code(code.code())
-            .with_error_message(error_message));
+            .with_error_message(error_message.map(Into::into)));
     }
 
     let result = match quorum::check_cluster_id(context, request.cluster_id.as_deref()) {

@@ -18,7 +18,7 @@ pub(in crate::api) async fn handle(
     }
 
     let heartbeat = BrokerHeartbeatCommand {
-        broker_id: request.broker_id,
+        broker_id: request.broker_id.0,
         broker_epoch: request.broker_epoch,
         metadata_offset: request.current_metadata_offset,
         want_fence: request.want_fence,
@@ -35,7 +35,7 @@ pub(in crate::api) async fn handle(
         }
     };
 
-    context.connection.set_heartbeat_broker(request.broker_id, request.broker_epoch);
+    context.connection.set_heartbeat_broker(request.broker_id.0, request.broker_epoch);
     Ok(BrokerHeartbeatResponse::default()
         .with_is_caught_up(reply.is_caught_up)
         .with_is_fenced(reply.is_fenced)

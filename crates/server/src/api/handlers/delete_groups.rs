@@ -9,6 +9,7 @@ use futures_util::future::join_all;
 use crate::api::context::{Disconnect, RequestContext};
 use crate::api::{share_groups, text};
 use crate::node::lag;
+use kafka_protocol::messages::GroupId;
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use klamm_base::error::ErrorCode;
 use klamm_coordinator::group::core::GroupCore;
@@ -57,6 +58,6 @@ async fn delete_group(context: &RequestContext, group_id: Arc<str>) -> Deletable
 
 fn group_result(group_id: &str, error: Option<ErrorCode>) -> DeletableGroupResult {
     DeletableGroupResult::default()
-        .with_group_id(group_id.to_owned())
+        .with_group_id(GroupId(text::wire(group_id)))
         .with_error_code(text::wire_error(error))
 }

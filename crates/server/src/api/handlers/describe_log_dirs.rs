@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::api::context::{Disconnect, RequestContext};
+use crate::api::text;
 use kafka_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
@@ -48,13 +49,13 @@ pub(in crate::api) async fn handle(
     }
     let topics = topics.into_iter().map(|(name, mut partitions)| {
         partitions.sort_by_key(|partition| partition.partition_index);
-        DescribeLogDirsTopic::default().with_name(name.to_string()).with_partitions(partitions)
+        DescribeLogDirsTopic::default().with_name(text::wire_topic(&name)).with_partitions(partitions)
     });
 
     let (total_bytes, usable_bytes) = total_and_free_bytes(&context.broker.data_dir);
     let this_broker = image.brokers.get(&context.broker.node_id);
     let result = DescribeLogDirsResult::default()
-        .with_log_dir(context.broker.data_dir.display().to_string())
+        .with_log_dir(context.broker.data_dir.display().to_string().into())
         .with_topics(topics.collect())
         .with_total_bytes(total_bytes)
         .with_usable_bytes(usable_bytes)

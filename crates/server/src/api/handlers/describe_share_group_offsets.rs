@@ -11,6 +11,7 @@ use uuid::Uuid;
 
 use crate::api::context::{Disconnect, RequestContext};
 use crate::api::share_groups::check_enabled;
+use crate::api::text;
 use crate::node::BrokerHandles;
 use crate::node::end_offsets::{self, EndOffsets};
 use crate::node::share_offsets::{ShareStateSummaries, initialized, start_plus_completed, summaries};
@@ -41,7 +42,7 @@ pub(in crate::api) async fn handle(
                 Ok(topics) => group.with_topics(topics),
                 Err(error) => group
                     .with_error_code(error.code.code())
-                    .with_error_message(Some(sentence(error.code).to_owned())),
+                    .with_error_message(Some(text::wire(sentence(error.code)))),
             },
         });
     }
@@ -105,7 +106,7 @@ async fn describe(context: &RequestContext, requested: RequestGroup) -> Result<V
         });
         topics.push(
             ResponseTopic::default()
-                .with_topic_name(topic.name.to_string())
+                .with_topic_name(text::wire_topic(&topic.name))
                 .with_topic_id(topic.id)
                 .with_partitions(partitions.collect()),
         );
@@ -159,11 +160,11 @@ fn describe_partition(
     match end {
         None => described,
         Some(Ok(end)) => {
-            described.with_lag(start_plus_completed(summary).map_or(described.lag, |position| end - position))
+            described.with_lag(start_plus_completed(summary).map_or(-1, |position| end - position))
         }
         Some(Err(code)) => ResponsePartition::default()
             .with_partition_index(partition_index)
             .with_error_code(code.code())
-            .with_error_message(Some(sentence(*code).to_owned())),
+            .with_error_message(Some(text::wire(sentence(*code)))),
     }
 }

@@ -28,6 +28,7 @@ use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
+use kafka_protocol::protocol::StrBytes;
 use klamm_activity::positions::ReaderId;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::CONSUMER_OFFSETS_TOPIC;
@@ -53,6 +54,11 @@ pub(in crate::api) async fn handle(
     request: OffsetFetchRequest,
     version: i16,
 ) -> Result<OffsetFetchResponse, Disconnect> {
+    // The codec accepts null in every version.
+    if version < GROUP_ERROR_FROM && request.topics.is_none() {
+        return Err(Disconnect::Malformed(format!("OffsetFetch version {version} has null for its topics")));
+    }
+
     let image = context.broker.metadata.image();
     if version < GROUPS_FROM {
         return Ok(one_group(context, request, version).await);
@@ -199,11 +205,11 @@ fn topic_with_name(topic: FetchedTopic) -> OffsetFetchResponseTopic {
             .with_partition_index(partition.partition)
             .with_committed_offset(partition.offset)
             .with_committed_leader_epoch(partition.leader_epoch)
-            .with_metadata(Some(partition.metadata.to_string()))
+            .with_metadata(Some(text::wire(&partition.metadata)))
             .with_error_code(stability_error(partition.is_unstable))
     });
     OffsetFetchResponseTopic::default()
-        .with_name(topic.topic.to_string())
+        .with_name(text::wire_topic(&topic.topic))
         .with_partitions(partitions.collect())
 }
 
@@ -212,7 +218,7 @@ fn failed_topic(topic: OffsetFetchRequestTopic, code: ErrorCode) -> OffsetFetchR
         OffsetFetchResponsePartition::default()
             .with_partition_index(partition_index)
             .with_committed_offset(-1)
-            .with_metadata(Some(String::new()))
+            .with_metadata(Some(StrBytes::new()))
             .with_error_code(code.code())
     });
     OffsetFetchResponseTopic::default().with_name(topic.name).with_partitions(partitions.collect())
@@ -256,7 +262,7 @@ fn refused_topic(topic: &OffsetFetchRequestTopics, code: ErrorCode) -> OffsetFet
         OffsetFetchResponsePartitions::default()
             .with_partition_index(*index)
             .with_committed_offset(-1)
-            .with_metadata(Some(String::new()))
+            .with_metadata(Some(StrBytes::new()))
             .with_error_code(code.code())
     });
     OffsetFetchResponseTopics::default()
@@ -281,12 +287,12 @@ fn topic_with_id(
             .with_partition_index(partition.partition)
             .with_committed_offset(partition.offset)
             .with_committed_leader_epoch(partition.leader_epoch)
-            .with_metadata(Some(partition.metadata.to_string()))
+            .with_metadata(Some(text::wire(&partition.metadata)))
             .with_error_code(stability_error(partition.is_unstable))
     });
     Some(
         OffsetFetchResponseTopics::default()
-            .with_name(topic.topic.to_string())
+            .with_name(text::wire_topic(&topic.topic))
             .with_topic_id(topic_id)
             .with_partitions(partitions.collect()),
     )

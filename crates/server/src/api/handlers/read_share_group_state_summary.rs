@@ -30,7 +30,7 @@ pub(in crate::api) async fn handle(
         let result = PartitionResult::default()
             .with_partition(partition)
             .with_error_code(error_code)
-            .with_error_message(error_message);
+            .with_error_message(error_message.map(Into::into));
         match read {
             Ok(summary) => result
                 .with_state_epoch(summary.state_epoch)

@@ -6,14 +6,16 @@
 
 use crate::api::context::{Disconnect, RequestContext};
 use crate::api::nodes::AdvertisedBroker;
-use crate::api::text;
 use crate::api::share::{self, PartitionAcknowledgements};
-use kafka_protocol::messages::share_acknowledge_request::AcknowledgementBatch;
-use kafka_protocol::messages::share_acknowledge_response::{LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse};
+use crate::api::text;
 use crate::node::resolve::CurrentLeader;
-use klamm_share_partition::in_flight::Acknowledgement;
+use kafka_protocol::messages::share_acknowledge_request::AcknowledgementBatch;
+use kafka_protocol::messages::share_acknowledge_response::{
+    LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse,
+};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
+use klamm_share_partition::in_flight::Acknowledgement;
 use klamm_share_partition::sessions::{FINAL_EPOCH, ShareMember, TopicIdPartition};
 
 pub(in crate::api) async fn handle(
@@ -50,7 +52,11 @@ fn advance_session(
     context: &RequestContext,
     request: &ShareAcknowledgeRequest,
 ) -> Result<ShareMember, ErrorCode> {
-    let member = share::member(context, request.group_id.as_ref().map(|id| id.as_str()), request.member_id.as_deref())?;
+    let member = share::member(
+        context,
+        request.group_id.as_ref().map(|id| id.as_str()),
+        request.member_id.as_deref(),
+    )?;
     let owner = context.connection.principal().as_str();
     context.broker.shares.sessions().acknowledge(owner, &member, request.share_session_epoch)?;
     Ok(member)
@@ -73,7 +79,7 @@ fn response(
         let partition = PartitionData::default()
             .with_partition_index(partition_index)
             .with_error_code(error_code)
-            .with_error_message(error.and_then(|error| error.message))
+            .with_error_message(error.and_then(|error| error.message).map(Into::into))
             .with_current_leader(leader.map(current_leader).unwrap_or_default());
 
         match response.responses.iter_mut().find(|topic| topic.topic_id == topic_id) {

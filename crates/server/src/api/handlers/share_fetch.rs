@@ -13,16 +13,16 @@ use bytes::{Bytes, BytesMut};
 use crate::api::activity::refusals::{self, RequestSubject};
 use crate::api::activity::trace::RequestTrace;
 use crate::api::context::{Disconnect, RequestContext};
-use crate::api::response::EncodedResponse;
 use crate::api::nodes::AdvertisedBroker;
-use crate::api::text;
+use crate::api::response::EncodedResponse;
 use crate::api::share::{self, PartitionAcknowledgements};
 use crate::api::targets::RequestPart;
+use crate::api::text;
 use crate::api::throttle;
 use crate::node::resolve::{self, CurrentLeader, TopicRef};
 use kafka_protocol::messages::share_fetch_request::AcknowledgementBatch;
-use kafka_protocol::messages::share_fetch_response::{LeaderIdAndEpoch, NodeEndpoint, 
-    AcquiredRecords, PartitionData, ShareFetchableTopicResponse,
+use kafka_protocol::messages::share_fetch_response::{
+    AcquiredRecords, LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareFetchableTopicResponse,
 };
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::metrics::FetchSender;
@@ -42,7 +42,10 @@ pub(in crate::api) async fn handle(
     request: ShareFetchRequest,
     header: &RequestHeader,
 ) -> Result<EncodedResponse, Disconnect> {
-    let subject = RequestSubject { group: request.group_id.as_ref().map(|id| id.to_string()), ..RequestSubject::default() };
+    let subject = RequestSubject {
+        group: request.group_id.as_ref().map(|id| id.to_string()),
+        ..RequestSubject::default()
+    };
     let mut leases = Vec::new();
     let mut response = match fetch(context, request, header.api_version, &mut leases).await {
         Ok(response) => response,
@@ -59,7 +62,7 @@ pub(in crate::api) async fn handle(
     }
 
     let encoded = match leases.first() {
-        Some(lease) => EncodedResponse::response_around(header, &response, &lease.batch)?,
+        Some(lease) => EncodedResponse::response_around(header, response, &lease.batch)?,
         None => EncodedResponse::response(header, &response)?,
     };
     Ok(encoded.with_unsent_bytes(context.broker.fetch_bounds.hold(FetchSender::Consumer, bytes, leases)))
@@ -85,7 +88,11 @@ async fn fetch(
     version: i16,
     leases: &mut Vec<Arc<BatchLease>>,
 ) -> Result<ShareFetchResponse, ApiError> {
-    let member = share::member(context, request.group_id.as_ref().map(|id| id.as_str()), request.member_id.as_deref())?;
+    let member = share::member(
+        context,
+        request.group_id.as_ref().map(|id| id.as_str()),
+        request.member_id.as_deref(),
+    )?;
     if request.is_renew_ack {
         check_renewal(&request)?;
     }
@@ -122,7 +129,7 @@ async fn fetch(
         let data = partition_entry(&mut response, partition);
         if let Err(error) = outcome {
             data.acknowledge_error_code = error.code.code();
-            data.acknowledge_error_message = error.message;
+            data.acknowledge_error_message = error.message.map(Into::into);
         }
     }
 

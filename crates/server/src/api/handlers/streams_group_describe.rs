@@ -14,7 +14,9 @@ use kafka_protocol::messages::streams_group_describe_response::TopologyDescripti
 use kafka_protocol::messages::streams_group_describe_response::{
     Assignment, DescribedGroup, Member, Subtopology, Topology,
 };
-use kafka_protocol::messages::streams_group_describe_response::{Endpoint, KeyValue, TaskIds, TaskOffset, TopicInfo};
+use kafka_protocol::messages::streams_group_describe_response::{
+    Endpoint, KeyValue, TaskIds, TaskOffset, TopicInfo,
+};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_coordinator::Decision;
 use klamm_coordinator::group::core::GroupCore;
@@ -99,9 +101,7 @@ async fn describe(context: &RequestContext, group_id: &str) -> Result<StreamsGro
 
 fn group(described: Result<StreamsGroupDescription, ApiError>) -> DescribedGroup {
     let (error_code, error_message) = outcome::code_and_message(&described);
-    let group = DescribedGroup::default()
-        .with_error_code(error_code)
-        .with_error_message(error_message);
+    let group = DescribedGroup::default().with_error_code(error_code).with_error_message(error_message);
     match described {
         Ok(description) => with_description(group, description),
         Err(_) => group,
@@ -113,7 +113,7 @@ fn with_description(group: DescribedGroup, description: StreamsGroupDescription)
         .with_epoch(description.topology_epoch)
         .with_subtopologies(Some(description.subtopologies.iter().map(subtopology).collect()));
     group
-        .with_group_state(description.state.to_owned())
+        .with_group_state(text::wire(description.state))
         .with_group_epoch(description.epoch)
         .with_assignment_epoch(description.target_epoch)
         .with_topology(Some(topology))
@@ -126,7 +126,9 @@ fn topic_list(names: &[Arc<str>]) -> Vec<TopicName> {
 
 fn wire_tasks(tasks: &tasks::TaskIds) -> Vec<TaskIds> {
     let of_subtopologies = tasks.iter().map(|(id, partitions)| {
-        TaskIds::default().with_subtopology_id(text::wire(id)).with_partitions(partitions.iter().copied().collect())
+        TaskIds::default()
+            .with_subtopology_id(text::wire(id))
+            .with_partitions(partitions.iter().copied().collect())
     });
     of_subtopologies.collect()
 }
@@ -137,13 +139,13 @@ fn wire_endpoint(endpoint: &StreamsEndpoint) -> Endpoint {
 
 fn pairs<'a>(pairs: impl Iterator<Item = (&'a Arc<str>, &'a Arc<str>)>) -> Vec<KeyValue> {
     pairs
-        .map(|(key, value)| KeyValue::default().with_key(key.to_string()).with_value(value.to_string()))
+        .map(|(key, value)| KeyValue::default().with_key(text::wire(key)).with_value(text::wire(value)))
         .collect()
 }
 
 fn internal_topic(topic: &InternalTopic) -> TopicInfo {
     TopicInfo::default()
-        .with_name(topic.name.to_string())
+        .with_name(text::wire_topic(&topic.name))
         .with_partitions(topic.partitions)
         .with_replication_factor(topic.replication_factor)
         .with_topic_configs(pairs(topic.configs.iter()))
@@ -151,7 +153,7 @@ fn internal_topic(topic: &InternalTopic) -> TopicInfo {
 
 fn subtopology(description: &SubtopologyDescription) -> Subtopology {
     Subtopology::default()
-        .with_subtopology_id(description.id.to_string())
+        .with_subtopology_id(text::wire(&description.id))
         .with_source_topics(topic_list(&description.source_topics))
         .with_repartition_sink_topics(topic_list(&description.repartition_sink_topics))
         .with_state_changelog_topics(description.changelog_topics.iter().map(internal_topic).collect())
@@ -172,7 +174,7 @@ fn task_offsets(offsets: &ChangelogOffsets) -> Vec<TaskOffset> {
         .iter()
         .map(|((id, partition), offset)| {
             TaskOffset::default()
-                .with_subtopology_id(id.to_string())
+                .with_subtopology_id(text::wire(id))
                 .with_partition(*partition)
                 .with_offset(*offset)
         })
@@ -182,14 +184,14 @@ fn task_offsets(offsets: &ChangelogOffsets) -> Vec<TaskOffset> {
 fn member(member: StreamsMemberDescription) -> Member {
     let metadata = &member.metadata;
     Member::default()
-        .with_member_id(member.member_id.to_string())
+        .with_member_id(text::wire(&member.member_id))
         .with_member_epoch(member.member_epoch)
         .with_instance_id(text::wire_optional(metadata.instance_id.as_ref()))
         .with_rack_id(text::wire_optional(metadata.rack_id.as_ref()))
-        .with_client_id(metadata.client_id.to_string())
-        .with_client_host(metadata.client_host.to_string())
+        .with_client_id(text::wire(&metadata.client_id))
+        .with_client_host(text::wire(&metadata.client_host))
         .with_topology_epoch(metadata.topology_epoch)
-        .with_process_id(metadata.process_id.to_string())
+        .with_process_id(text::wire(&metadata.process_id))
         .with_user_endpoint(metadata.user_endpoint.as_ref().map(wire_endpoint))
         .with_client_tags(pairs(metadata.client_tags.iter()))
         .with_task_offsets(task_offsets(&member.offsets.restored))

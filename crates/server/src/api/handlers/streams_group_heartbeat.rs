@@ -15,8 +15,8 @@ use crate::api::{outcome, text};
 use kafka_protocol::messages::streams_group_heartbeat_request::{
     CopartitionGroup, KeyValue, Subtopology, TaskIds, TaskOffset, TopicInfo, Topology,
 };
-use kafka_protocol::messages::streams_group_heartbeat_response::{self as response, 
-    EndpointToPartitions, Status as WireStatus, TopicPartition,
+use kafka_protocol::messages::streams_group_heartbeat_response::{
+    self as response, EndpointToPartitions, Status as WireStatus, TopicPartition,
 };
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::is_internal_topic;
@@ -254,9 +254,10 @@ fn heartbeat(
     } else {
         None
     };
-    let user_endpoint = request
-        .user_endpoint
-        .map(|endpoint| streams_record::StreamsEndpoint { host: text::shared(&endpoint.host), port: endpoint.port });
+    let user_endpoint = request.user_endpoint.map(|endpoint| streams_record::StreamsEndpoint {
+        host: text::shared(&endpoint.host),
+        port: endpoint.port,
+    });
 
     Ok(StreamsHeartbeat {
         group_id: text::shared(&request.group_id),
@@ -349,7 +350,7 @@ fn wire_tasks(tasks: &tasks::TaskIds) -> Vec<response::TaskIds> {
         .iter()
         .map(|(id, partitions)| {
             response::TaskIds::default()
-                .with_subtopology_id(id.to_string())
+                .with_subtopology_id(text::wire(id))
                 .with_partitions(partitions.iter().copied().collect())
         })
         .collect()
@@ -357,20 +358,20 @@ fn wire_tasks(tasks: &tasks::TaskIds) -> Vec<response::TaskIds> {
 
 /// Converts an endpoint to the wire format.
 fn wire_endpoint(endpoint: &streams_record::StreamsEndpoint) -> response::Endpoint {
-    response::Endpoint::default().with_host(endpoint.host.to_string()).with_port(endpoint.port)
+    response::Endpoint::default().with_host(text::wire(&endpoint.host)).with_port(endpoint.port)
 }
 
 fn wire_partitions(partitions: PartitionsByTopicName) -> Vec<TopicPartition> {
     partitions
         .into_iter()
         .map(|(topic, partitions)| {
-            TopicPartition::default().with_topic(topic.to_string()).with_partitions(partitions)
+            TopicPartition::default().with_topic(text::wire_topic(&topic)).with_partitions(partitions)
         })
         .collect()
 }
 
 fn wire_status(status: StreamsStatus) -> WireStatus {
-    WireStatus::default().with_status_code(status.code.id()).with_status_detail(status.detail)
+    WireStatus::default().with_status_code(status.code.id()).with_status_detail(status.detail.into())
 }
 
 fn wire_endpoint_partitions(partitions: EndpointPartitions) -> EndpointToPartitions {
@@ -386,7 +387,7 @@ fn with_reply(
 ) -> StreamsGroupHeartbeatResponse {
     let tasks = reply.tasks.as_ref();
     response
-        .with_member_id(reply.member_id.to_string())
+        .with_member_id(text::wire(&reply.member_id))
         .with_member_epoch(reply.member_epoch)
         .with_heartbeat_interval_ms(reply.heartbeat_interval_ms)
         .with_task_offset_interval_ms(reply.task_offset_interval_ms)

@@ -32,7 +32,7 @@ pub(in crate::api) async fn handle(
     let updated = update(context, request).await;
     Ok(StreamsGroupTopologyDescriptionUpdateResponse::default()
         .with_error_code(wire_code(&updated))
-        .with_error_message(updated.err().and_then(|error| error.message)))
+        .with_error_message(updated.err().and_then(|error| error.message).map(Into::into)))
 }
 
 async fn update(
@@ -64,8 +64,8 @@ async fn update(
     let groups = &context.broker.groups;
     let group_id = request.group_id.clone();
     let described = DescribeTopology {
-        group_id: request.group_id,
-        member_id: request.member_id,
+        group_id: request.group_id.to_string(),
+        member_id: request.member_id.to_string(),
         topology_epoch: request.topology_epoch,
         description: description.freeze(),
     };

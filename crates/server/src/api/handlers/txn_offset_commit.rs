@@ -75,7 +75,7 @@ async fn commit(
     }
 
     let supports = TransactionSupport::of(version, ABORTABLE_FROM, EPOCH_BUMP_FROM);
-    let producer = ProducerIdAndEpoch { id: request.producer_id, epoch: request.producer_epoch };
+    let producer = ProducerIdAndEpoch { id: request.producer_id.0, epoch: request.producer_epoch };
     let mut commit = CommitTransactionalOffsets {
         producer_id: producer.id,
         producer_epoch: producer.epoch,

@@ -22,5 +22,5 @@ pub(in crate::api) async fn handle(
     };
     Ok(UnregisterControllerResponse::default()
         .with_error_code(wire_code(&removed))
-        .with_error_message(removed.err().and_then(|error| error.message)))
+        .with_error_message(removed.err().and_then(|error| error.message).map(Into::into)))
 }

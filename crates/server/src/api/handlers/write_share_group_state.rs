@@ -31,7 +31,7 @@ pub(in crate::api) async fn handle(
             PartitionResult::default()
                 .with_partition(partition)
                 .with_error_code(error_code)
-                .with_error_message(error_message)
+                .with_error_message(error_message.map(Into::into))
         })
         .await;
 

@@ -37,7 +37,7 @@ async fn write(context: &RequestContext, request: WritableTxnMarker) -> Writable
     let allowed = if may_alter { Ok(()) } else { context.check_cluster(Operation::ClusterAction) };
 
     let marker = TransactionMarker {
-        producer_id: request.producer_id,
+        producer_id: request.producer_id.0,
         producer_epoch: request.producer_epoch,
         coordinator_epoch: request.coordinator_epoch,
         is_commit: request.transaction_result,

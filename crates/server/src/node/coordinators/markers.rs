@@ -7,8 +7,8 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use crate::node::cluster::peers::BrokerPeers;
-use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use crate::node::wire_text::text;
+use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, NodeId, ProducerId, TopicPartition};
 use klamm_client::Outbox;
@@ -172,7 +172,7 @@ fn markers_request(remotes: &[RemoteMarker]) -> WriteTxnMarkersRequest {
     let markers = markers.into_iter().map(|(marker, topics)| {
         let topics = topics.into_iter().map(|(name, partition_indexes)| {
             WritableTxnMarkerTopic::default()
-                .with_name(text(&*name).into())
+                .with_name(text(&**name).into())
                 .with_partition_indexes(partition_indexes)
         });
         WritableTxnMarker::default()
@@ -196,7 +196,8 @@ fn marker_results(
             let name: Arc<str> = topic.name.as_str().into();
             for partition in topic.partitions {
                 let index = partition.partition_index;
-                let key = (marker.producer_id.0, TopicPartition { topic: Arc::clone(&name), partition: index });
+                let key =
+                    (marker.producer_id.0, TopicPartition { topic: Arc::clone(&name), partition: index });
                 results.insert(key, marker_result(partition.error_code));
             }
         }
