@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use indicatif::HumanBytes;
+use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 
 use crate::plan::Move;
 use crate::report::say;
 use crate::survey::sizes;
-use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use klamm_base::types::NodeId;
 use klamm_client::admin::nodes;
 use klamm_client::cluster::Cluster;

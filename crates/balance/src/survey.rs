@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
+
 use crate::plan::{BalanceSnapshot, BalancedBroker, BalancedPartition, BrokerAvailability, Move, named};
 use crate::tiered::TIERED;
-use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, TopicPartition};
 use klamm_client::ClientError;

@@ -15,10 +15,11 @@ use std::any::Any;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
+use tracing::{error, warn};
+
 use klamm_base::info_if;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
-use tracing::{error, warn};
 
 use super::timers::TimerQueue;
 use super::{

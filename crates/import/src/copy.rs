@@ -6,6 +6,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use tracing::info;
+
 use crate::error::{At as _, ImportError, check};
 use crate::log_files::LogFile;
 use crate::metadata::KafkaMetadata;
@@ -26,7 +28,6 @@ use klamm_log::{LogHistory, LogImport, LogManager, LogSettings};
 use klamm_metadata::imported;
 use klamm_quorum::SnapshotFiles;
 use klamm_storage::{Durability, Store, StoreKey, WriteBatch, WritePurpose};
-use tracing::info;
 
 /// Size of a write, which bounds the memory. Tests use every batch boundary as a kill point.
 const WRITE_BYTES: usize = if cfg!(test) { 1 } else { 2 << 20 };

@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use tracing::{info, warn};
+
 use crate::error::{ImportError, refused};
 use crate::log_files::LogFiles;
 use crate::source::{METADATA_LOG, metadata_end, read_owner, zookeeper_mode};
@@ -10,7 +12,6 @@ use crate::text::DirectoryOwner;
 use crate::{Interrupt, import};
 use klamm_config::meta_properties::{self, FILE};
 use klamm_quorum::offline::OfflineLog;
-use tracing::{info, warn};
 
 /// Variable that requests an import.
 pub const VARIABLE: &str = "KLAMM_IMPORT";

@@ -5,8 +5,9 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use crate::error::{At as _, ImportError};
 use tracing::warn;
+
+use crate::error::{At as _, ImportError};
 
 /// File in the data directory, with a warning on each line.
 pub(crate) const FILE: &str = "import-warnings.txt";

@@ -3,13 +3,14 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use tracing::debug;
+
 use arc_swap::ArcSwap;
 use klamm_records::features::{FeatureRange, KRAFT_VERSION, supported};
 use parking_lot::Mutex;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use tokio::sync::{SetOnce, mpsc, oneshot, watch};
-use tracing::debug;
 use uuid::Uuid;
 
 use super::active::{ControllerCommand, ControllerJob, ControllerResponder, ControllerTask};

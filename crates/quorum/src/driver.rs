@@ -8,11 +8,12 @@ use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::Duration;
 
+use tracing::{debug, error, info};
+
 use klamm_base::clock::MonotonicMs;
 use klamm_base::info_if;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tracing::{debug, error, info};
 
 use super::core::catch_up::epoch_request;
 use super::core::disk_faults::DiskReport;

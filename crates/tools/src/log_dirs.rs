@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
+
 use super::options::{Connect, join, json_string};
 use super::{Output, Tool};
-use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::NodeId;
 use klamm_client::admin::nodes::log_dirs;

@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::time::Duration;
 
+use kafka_protocol::messages::add_raft_voter_request::{AddRaftVoterRequest, Listener};
 use kafka_protocol::messages::describe_quorum_response::{Node, PartitionData as Quorum, ReplicaState};
 use tokio::time::{Instant, sleep};
 
 use super::options::{ConnectAny, join};
 use super::{Output, Tool};
-use kafka_protocol::messages::add_raft_voter_request::{AddRaftVoterRequest, Listener};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, kafka_id, parse_kafka_id};

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::describe_producers_response::ProducerState;
 use kafka_protocol::messages::describe_transactions_response::TransactionState;
+use kafka_protocol::messages::write_txn_markers_request::{
+    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
+};
 use kafka_protocol::messages::{ListTransactionsRequest, ProducerId};
 
 use super::options::{Connect, join};
 use super::{Output, Tool};
-use kafka_protocol::messages::write_txn_markers_request::{
-    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
-};
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{NodeId, Offset, TopicPartition};

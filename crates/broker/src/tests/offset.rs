@@ -6,11 +6,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use kafka_protocol::messages::GroupId;
 use uuid::Uuid;
 
 use super::cluster::{Cluster, eventually, settings};
 use crate::{AdminListen, Broker, Settings, Startup};
-use kafka_protocol::messages::GroupId;
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::testing::PATIENCE;

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use kafka_protocol::messages::GroupId;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use uuid::Uuid;
 
 use super::cluster::{Cluster, TOPIC, eventually};
-use kafka_protocol::messages::GroupId;
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::testing::PATIENCE;

@@ -1,6 +1,8 @@
 //! The quorum, the registrations of nodes, their log directories and their activity.
 
 use futures_util::future::BoxFuture;
+use kafka_protocol::messages::describe_log_dirs_request::{DescribableLogDirTopic, DescribeLogDirsRequest};
+use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_quorum_response::{Node, PartitionData as Quorum};
 use kafka_protocol::messages::{
@@ -11,8 +13,6 @@ use kafka_protocol::messages::{
 use crate::cluster::Cluster;
 use crate::failure::{Failure, check, only, unless};
 use crate::text;
-use kafka_protocol::messages::describe_log_dirs_request::{DescribableLogDirTopic, DescribeLogDirsRequest};
-use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use klamm_activity::{Query, Report, TAG};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{CLUSTER_METADATA_TOPIC, NodeId};

@@ -3,15 +3,15 @@
 use kafka_protocol::messages::GroupId;
 use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use kafka_protocol::messages::{IncrementalAlterConfigsRequest, MetadataRequest, TopicName};
 
 use super::configs::ConfigResourceKind;
 use crate::cluster::Cluster;
 use crate::failure::{Failure, only};
 use crate::text;
-use kafka_protocol::messages::offset_commit_request::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
 use klamm_base::error::ErrorCode;
 pub use klamm_security::acl::Operation;
 

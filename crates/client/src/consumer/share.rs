@@ -9,6 +9,11 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use kafka_protocol::messages::share_acknowledge_request::{
+    AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
+};
+use kafka_protocol::messages::share_fetch_request::{FetchPartition, FetchTopic, ShareFetchRequest};
+use kafka_protocol::messages::share_fetch_response::{AcquiredRecords, ShareFetchResponse};
 use kafka_protocol::messages::{GroupId, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse, TopicName};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -22,11 +27,6 @@ use crate::cluster::{Cluster, Coordinator};
 use crate::failure::{Failure, check};
 use crate::partition::{self, check_crc, invalid};
 use crate::text;
-use kafka_protocol::messages::share_acknowledge_request::{
-    AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
-};
-use kafka_protocol::messages::share_fetch_request::{FetchPartition, FetchTopic, ShareFetchRequest};
-use kafka_protocol::messages::share_fetch_response::{AcquiredRecords, ShareFetchResponse};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{Offset, TopicPartition, kafka_id, random_kafka_id};
 use klamm_config::key::ConfigError;

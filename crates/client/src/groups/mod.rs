@@ -11,9 +11,14 @@ use kafka_protocol::messages::consumer_group_describe_response::{self, Assignmen
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::list_groups_response::ListedGroup;
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use kafka_protocol::messages::offset_delete_request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
+use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use kafka_protocol::messages::streams_group_describe_response;
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerProtocolAssignment, DeleteGroupsRequest, DescribeGroupsRequest,
     GroupId, LeaveGroupRequest, ListGroupsRequest, OffsetDeleteRequest,
@@ -24,11 +29,6 @@ use super::cluster::{Cluster, Coordinator};
 use super::failure::{Failure, check, only};
 use super::text;
 use crate::{Address, ClientError};
-use kafka_protocol::messages::offset_commit_request::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
-use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
-use kafka_protocol::messages::streams_group_describe_response;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 use klamm_protocol::messages::StreamsGroupDescribeRequest;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use kafka_protocol::messages::TopicName;
+use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use serde::Serialize;
 use uuid::Uuid;
@@ -11,7 +12,6 @@ use uuid::Uuid;
 use super::nodes::query_each_node;
 use crate::error::{Error, Result};
 use crate::visit::Visit;
-use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use klamm_base::error::ErrorCode;
 use klamm_base::text::similar;
 use klamm_base::types::{NodeId, Offset, TimestampMs, TopicPartition};

@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::Lab;
-use crate::clock::ClockChange;
-use crate::cluster::{ClusterSpec, VirtualCluster};
-use crate::condition::{WaitCondition, lag};
 use kafka_protocol::messages::GroupId;
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::streams_group_heartbeat_request::{
     StreamsGroupHeartbeatRequest, Subtopology, Topology,
 };
+
+use crate::Lab;
+use crate::clock::ClockChange;
+use crate::cluster::{ClusterSpec, VirtualCluster};
+use crate::condition::{WaitCondition, lag};
 use klamm_activity::Query;
 use klamm_base::types::TopicPartition;
 use klamm_client::admin::nodes::activity;

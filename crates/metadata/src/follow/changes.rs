@@ -1,12 +1,13 @@
 //! Logs the changes of the metadata that administrators and clients have made.
 
+use tracing::info;
+
 use crate::image::{ConfigValues, MetadataDelta, MetadataImage, ResourceType};
 use klamm_base::info_if;
 use klamm_base::types::{is_internal_topic, kafka_id};
 use klamm_config::broker::declared_key;
 use klamm_config::dynamic::is_state;
 use klamm_config::key::ConfigKey;
-use tracing::info;
 
 pub(super) fn log(old: &MetadataImage, new: &MetadataImage, delta: &MetadataDelta) {
     for topic in delta.created(old, new) {

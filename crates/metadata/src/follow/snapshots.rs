@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tracing::{error, info};
 
 use super::RETRY_MS;
 use crate::handle::MetadataContext;
@@ -13,7 +14,6 @@ use crate::snapshot::{self, SnapshotSchedule};
 use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::types::{Offset, TimestampMs};
 use klamm_quorum::{QuorumHandle, SnapshotId};
-use tracing::{error, info};
 
 /// Image at which a snapshot can end: that of whole batches, without an open transaction.
 #[derive(Clone)]

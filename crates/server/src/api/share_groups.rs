@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use tracing::warn;
+
 use crate::node::share_offsets::CONCURRENT_REQUESTS;
 use futures_util::{StreamExt as _, stream};
-use tracing::warn;
 use uuid::Uuid;
 
 use super::context::RequestContext;

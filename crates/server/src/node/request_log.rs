@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use parking_lot::Mutex;
+use tracing::Level;
 
 use super::BrokerHandles;
 use crate::logging::REQUEST_LOGGER;
@@ -13,7 +14,6 @@ use klamm_activity::requests::{
 };
 use klamm_base::clock::Clock;
 use klamm_base::types::NodeId;
-use tracing::Level;
 
 const NOT_FOLLOWED: i64 = i64::MIN;
 

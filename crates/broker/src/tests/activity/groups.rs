@@ -7,13 +7,13 @@ use kafka_protocol::messages::alter_share_group_offsets_request::{
 };
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
-use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
-
-use super::*;
 use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use kafka_protocol::messages::streams_group_heartbeat_request::{Subtopology, Topology};
+use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
+
+use super::*;
 use klamm_activity::{GroupHistory, SAMPLE_INTERVAL_MS};
 use klamm_base::types::TopicPartition;
 use klamm_client::cluster::Coordinator;

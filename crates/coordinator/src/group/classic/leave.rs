@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use klamm_base::info_if;
 use tracing::info;
+
+use klamm_base::info_if;
 
 use super::group::{ClassicGroup, ClassicGroupState};
 use super::rebalance::ClassicUpdate;

@@ -5,10 +5,11 @@
 
 use std::sync::Arc;
 
+use tracing::debug;
+
 use bytes::Bytes;
 use klamm_base::info_if;
 use klamm_base::text::counted;
-use tracing::debug;
 
 use super::group::{ClassicGroup, ClassicGroupState, InitialRebalanceDelay};
 use super::join::{JoinGroupError, JoinToken, JoinedGroup};

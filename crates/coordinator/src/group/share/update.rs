@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use klamm_base::info_if;
 use tracing::{debug, info};
+
+use klamm_base::info_if;
 use uuid::Uuid;
 
 use super::group::ShareGroup;

@@ -1,14 +1,5 @@
 //! Errors for single topics, groups and transactions: a rule about one topic leaves the rest of a request real.
 
-use uuid::Uuid;
-
-use super::{decoded, encode};
-use crate::api::activity::responses::ResponseErrors;
-use crate::api::context::{Disconnect, RequestContext};
-use crate::api::request::{EncodedRequest, ServeFn, decode};
-use crate::api::response::EncodedResponse;
-use crate::faults::rule::FaultTarget;
-use crate::faults::rules::FaultDecision;
 use kafka_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,
 };
@@ -27,6 +18,15 @@ use kafka_protocol::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 use kafka_protocol::protocol::StrBytes;
+use uuid::Uuid;
+
+use super::{decoded, encode};
+use crate::api::activity::responses::ResponseErrors;
+use crate::api::context::{Disconnect, RequestContext};
+use crate::api::request::{EncodedRequest, ServeFn, decode};
+use crate::api::response::EncodedResponse;
+use crate::faults::rule::FaultTarget;
+use crate::faults::rules::FaultDecision;
 use klamm_metadata::MetadataImage;
 use klamm_protocol::messages::*;
 

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use kafka_protocol::messages::GroupId;
+use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 
 use crate::api::context::{Disconnect, RequestContext};
 use crate::api::{share_groups, text};
 use crate::node::lag;
-use kafka_protocol::messages::GroupId;
-use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use klamm_base::error::ErrorCode;
 use klamm_coordinator::group::core::GroupCore;
 use klamm_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};

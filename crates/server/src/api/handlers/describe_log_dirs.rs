@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::api::context::{Disconnect, RequestContext};
-use crate::api::text;
 use kafka_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
+
+use crate::api::context::{Disconnect, RequestContext};
+use crate::api::text;
 use klamm_base::types::CLUSTER_METADATA_TOPIC_ID;
 use klamm_log::Partition;
 use klamm_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};

@@ -7,6 +7,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kafka_protocol::messages::TopicName;
+use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup as RequestGroup;
+use kafka_protocol::messages::describe_share_group_offsets_response::{
+    DescribeShareGroupOffsetsResponseGroup as ResponseGroup,
+    DescribeShareGroupOffsetsResponsePartition as ResponsePartition,
+    DescribeShareGroupOffsetsResponseTopic as ResponseTopic,
+};
 use uuid::Uuid;
 
 use crate::api::context::{Disconnect, RequestContext};
@@ -15,12 +21,6 @@ use crate::api::text;
 use crate::node::BrokerHandles;
 use crate::node::end_offsets::{self, EndOffsets};
 use crate::node::share_offsets::{ShareStateSummaries, initialized, start_plus_completed, summaries};
-use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup as RequestGroup;
-use kafka_protocol::messages::describe_share_group_offsets_response::{
-    DescribeShareGroupOffsetsResponseGroup as ResponseGroup,
-    DescribeShareGroupOffsetsResponsePartition as ResponsePartition,
-    DescribeShareGroupOffsetsResponseTopic as ResponseTopic,
-};
 use klamm_base::error::{ApiError, ErrorCode, sentence};
 use klamm_base::types::TopicPartition;
 use klamm_coordinator::share_state::types::{StateSummary, UNINITIALIZED_START_OFFSET};

@@ -8,17 +8,17 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use uuid::Uuid;
-
-use crate::api::context::{Disconnect, RequestContext};
-use crate::api::text;
-use crate::node::resolve::TopicRef;
 use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use kafka_protocol::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
+use uuid::Uuid;
+
+use crate::api::context::{Disconnect, RequestContext};
+use crate::api::text;
+use crate::node::resolve::TopicRef;
 use klamm_base::error::ErrorCode;
 use klamm_coordinator::group::offsets::{CommitOffsets, CommittedPartition, CommittedTopic, TopicOutcome};
 use klamm_metadata::{MetadataImage, TopicImage};

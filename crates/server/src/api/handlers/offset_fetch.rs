@@ -13,14 +13,6 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use uuid::Uuid;
-
-use crate::api::context::{Disconnect, RequestContext};
-use crate::api::text;
-use crate::node::BrokerHandles;
-use crate::node::activity::OpenClient as _;
-use crate::node::cluster::auto_create;
-use crate::node::lag;
 use kafka_protocol::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
@@ -29,6 +21,14 @@ use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use kafka_protocol::protocol::StrBytes;
+use uuid::Uuid;
+
+use crate::api::context::{Disconnect, RequestContext};
+use crate::api::text;
+use crate::node::BrokerHandles;
+use crate::node::activity::OpenClient as _;
+use crate::node::cluster::auto_create;
+use crate::node::lag;
 use klamm_activity::positions::ReaderId;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::CONSUMER_OFFSETS_TOPIC;

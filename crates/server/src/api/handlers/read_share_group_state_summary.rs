@@ -3,12 +3,13 @@
 //!
 //! - Since version 1 it has the number of completed records (KIP-1226).
 
-use crate::api::context::{Disconnect, RequestContext};
-use crate::api::share_state::{for_each_partition, if_allowed, outcome};
 use kafka_protocol::messages::read_share_group_state_summary_request::PartitionData;
 use kafka_protocol::messages::read_share_group_state_summary_response::{
     PartitionResult, ReadStateSummaryResult,
 };
+
+use crate::api::context::{Disconnect, RequestContext};
+use crate::api::share_state::{for_each_partition, if_allowed, outcome};
 use klamm_base::error::ApiError;
 use klamm_protocol::messages::{ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse};
 use klamm_security::acl::Operation;

@@ -4,15 +4,16 @@
 //! - Epoch -1 closes the member's share session, which releases its remaining records.
 //! - Since version 2 record locks can be renewed (KIP-1222).
 
+use kafka_protocol::messages::share_acknowledge_request::AcknowledgementBatch;
+use kafka_protocol::messages::share_acknowledge_response::{
+    LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse,
+};
+
 use crate::api::context::{Disconnect, RequestContext};
 use crate::api::nodes::AdvertisedBroker;
 use crate::api::share::{self, PartitionAcknowledgements};
 use crate::api::text;
 use crate::node::resolve::CurrentLeader;
-use kafka_protocol::messages::share_acknowledge_request::AcknowledgementBatch;
-use kafka_protocol::messages::share_acknowledge_response::{
-    LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse,
-};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 use klamm_share_partition::in_flight::Acknowledgement;

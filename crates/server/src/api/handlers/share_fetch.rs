@@ -9,6 +9,10 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use kafka_protocol::messages::share_fetch_request::AcknowledgementBatch;
+use kafka_protocol::messages::share_fetch_response::{
+    AcquiredRecords, LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareFetchableTopicResponse,
+};
 
 use crate::api::activity::refusals::{self, RequestSubject};
 use crate::api::activity::trace::RequestTrace;
@@ -20,10 +24,6 @@ use crate::api::targets::RequestPart;
 use crate::api::text;
 use crate::api::throttle;
 use crate::node::resolve::{self, CurrentLeader, TopicRef};
-use kafka_protocol::messages::share_fetch_request::AcknowledgementBatch;
-use kafka_protocol::messages::share_fetch_response::{
-    AcquiredRecords, LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareFetchableTopicResponse,
-};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::metrics::FetchSender;
 use klamm_log::{BatchLease, Partition};

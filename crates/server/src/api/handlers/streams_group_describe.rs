@@ -5,11 +5,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use kafka_protocol::messages::TopicName;
-use kafka_protocol::protocol::Decodable as _;
-
-use super::streams_group_heartbeat::check_enabled;
-use crate::api::context::{Disconnect, RequestContext};
-use crate::api::{outcome, text};
 use kafka_protocol::messages::streams_group_describe_response::TopologyDescription;
 use kafka_protocol::messages::streams_group_describe_response::{
     Assignment, DescribedGroup, Member, Subtopology, Topology,
@@ -17,6 +12,11 @@ use kafka_protocol::messages::streams_group_describe_response::{
 use kafka_protocol::messages::streams_group_describe_response::{
     Endpoint, KeyValue, TaskIds, TaskOffset, TopicInfo,
 };
+use kafka_protocol::protocol::Decodable as _;
+
+use super::streams_group_heartbeat::check_enabled;
+use crate::api::context::{Disconnect, RequestContext};
+use crate::api::{outcome, text};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_coordinator::Decision;
 use klamm_coordinator::group::core::GroupCore;

@@ -8,16 +8,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kafka_protocol::messages::TopicName;
-
-use crate::api::context::{Disconnect, RequestContext};
-use crate::api::creation;
-use crate::api::{outcome, text};
 use kafka_protocol::messages::streams_group_heartbeat_request::{
     CopartitionGroup, KeyValue, Subtopology, TaskIds, TaskOffset, TopicInfo, Topology,
 };
 use kafka_protocol::messages::streams_group_heartbeat_response::{
     self as response, EndpointToPartitions, Status as WireStatus, TopicPartition,
 };
+
+use crate::api::context::{Disconnect, RequestContext};
+use crate::api::creation;
+use crate::api::{outcome, text};
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::is_internal_topic;
 use klamm_coordinator::group::streams::configured::InternalTopic;

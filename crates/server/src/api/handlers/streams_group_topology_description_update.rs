@@ -3,11 +3,11 @@
 //! Members are asked for it only if `group.streams.topology.description.plugin.class` names a store.
 
 use bytes::BytesMut;
+use kafka_protocol::messages::streams_group_topology_description_update_request::TopologyDescription;
 use kafka_protocol::protocol::Encodable as _;
 
 use super::streams_group_heartbeat::check_enabled;
 use crate::api::context::{Disconnect, RequestContext};
-use kafka_protocol::messages::streams_group_topology_description_update_request::TopologyDescription;
 use klamm_base::error::{ApiError, ErrorCode, wire_code};
 use klamm_coordinator::group::streams::topology_description::DescribeTopology;
 use klamm_protocol::messages::{

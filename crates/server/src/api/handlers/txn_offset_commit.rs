@@ -7,10 +7,6 @@
 //! - Since version 3 member id, generation and instance id are checked if they are set.
 //! - Topics are identified by name up to version 5, and by id since version 6 (KIP-1319); the response uses the same.
 
-use super::offset_commit::CheckedCommitTopics;
-use crate::api::context::{Disconnect, RequestContext};
-use crate::api::text;
-use crate::api::transactional::{self, TransactionSupport};
 use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -19,6 +15,11 @@ use kafka_protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequestT
 use kafka_protocol::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
+
+use super::offset_commit::CheckedCommitTopics;
+use crate::api::context::{Disconnect, RequestContext};
+use crate::api::text;
+use crate::api::transactional::{self, TransactionSupport};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, TopicPartition};
 use klamm_coordinator::group::core::GroupCore;

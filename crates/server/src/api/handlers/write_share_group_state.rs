@@ -2,12 +2,13 @@
 //!
 //! - Since version 1 it has the number of completed records (KIP-1226).
 
-use crate::api::context::{Disconnect, RequestContext};
-use crate::api::share_state::{for_each_partition, if_allowed, outcome};
 use kafka_protocol::messages::write_share_group_state_request::{
     PartitionData, StateBatch as WriteStateBatch,
 };
 use kafka_protocol::messages::write_share_group_state_response::{PartitionResult, WriteStateResult};
+
+use crate::api::context::{Disconnect, RequestContext};
+use crate::api::share_state::{for_each_partition, if_allowed, outcome};
 use klamm_base::error::ApiError;
 use klamm_coordinator::share_state::types::{StateBatch, StateUpdate};
 use klamm_protocol::messages::{WriteShareGroupStateRequest, WriteShareGroupStateResponse};

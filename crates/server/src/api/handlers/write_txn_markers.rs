@@ -8,13 +8,13 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-
-use crate::api::context::{Disconnect, RequestContext};
-use crate::api::text;
 use kafka_protocol::messages::write_txn_markers_request::WritableTxnMarker;
 use kafka_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
 };
+
+use crate::api::context::{Disconnect, RequestContext};
+use crate::api::text;
 use klamm_base::error::ErrorCode;
 use klamm_base::types::TopicPartition;
 use klamm_log::TransactionMarker;

@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tracing::{info, warn};
 
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_base::types::TimestampMs;
 use klamm_coordinator::group::streams::configured::InternalTopic;
-use tracing::{info, warn};
 
 /// Maximum number of stored failures (`topicErrorCacheCapacity`).
 const FAILURES_MAX: usize = 1_000;

@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use tokio::sync::oneshot;
 
 use crate::node::cluster::peers::BrokerPeers;
 use crate::node::wire_text::text;
-use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, NodeId, ProducerId, TopicPartition};
 use klamm_client::Outbox;
