@@ -199,7 +199,7 @@ fn clients_and_tools_do_not_depend_on_rocksdb() {
 fn only_command_lines_use_the_tools() {
     for path in product_sources()
         .into_iter()
-        .filter(|path| !["cli", "container", "docs", "released"].contains(&module_of(path).as_str()))
+        .filter(|path| !["cli", "container", "docs"].contains(&module_of(path).as_str()))
     {
         assert!(!fs::read_to_string(&path).expect("a source").contains("klamm_tools"), "{}", path.display());
     }
