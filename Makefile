@@ -155,7 +155,7 @@ test-long: setup-test test-build ## Long variants: all frameworks, 200 cluster r
 	KLAMM_FRAMEWORKS=long KLAMM_RESTARTS=200 $(LONG_RUNNER) long 'it::frameworks_*' 'it::cluster_restarts::*'
 
 .PHONY: test-released
-test-released: setup-test $(if $(KLAMM_BIN),,test-build) ## The previous main's manual and package tests, with this code. ARGS="manual lab" selects parts
+test-released: setup-system setup-core $(if $(KLAMM_BIN),,test-build) ## The previous main's manual and package tests, with this code. ARGS="manual lab" selects parts
 	KLAMM_BIN=$(DEBUG_BIN) scripts/test-released.sh $(ARGS)
 
 .PHONY: test-ksqldb

@@ -32,7 +32,7 @@ ECOSYSTEM_PROGRAMS = ["java", "javac", "mvn", "node", "npm", "go", "micromamba",
 OTHER_TIERS = {
     "ecosystem": "`make test-all` adds {}: other clients, Apache Kafka, frameworks, object stores, the browser, "
     "the manual and the packages.",
-    "long": "`make test-long` adds {}: large frameworks, the upgrade from the last release and its tests, "
+    "long": "`make test-long` adds {}: large frameworks, the upgrade from the previous main and its tests, "
     "the static packages and Kubernetes.",
 }
 
