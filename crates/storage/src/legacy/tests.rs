@@ -110,7 +110,7 @@ fn a_repeated_recovery_writes_nothing_twice() {
 fn a_recovery_without_room_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     let refused = check_space(directory.path(), 1 << 60).unwrap_err().to_string();
-    assert!(refused.contains("needs 1099511627776 MB"), "{refused}");
+    assert!(refused.contains("needs 1.00 EiB"), "{refused}");
 }
 
 #[test]
