@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use jiff::tz::{self, Offset, TimeZone, TimeZoneDatabase};
+use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
 
 /// Names of UTC, which an offset may follow.
 const UTC_NAMES: [&str; 3] = ["UTC", "GMT", "UT"];
@@ -34,7 +34,7 @@ impl Zone {
             return Ok(Self { id: id.into(), rules: TimeZone::fixed(offset) });
         }
 
-        let rules = region(tz::db(), name).ok_or_else(|| {
+        let rules = region(name).ok_or_else(|| {
             format!(
                 "'{name:.80}' is no known time zone: write one such as 'Europe/Berlin', 'UTC' or '+02:00'"
             )
@@ -43,14 +43,9 @@ impl Zone {
     }
 }
 
-/// The system's rules come first, because they are updated without a new klamm.
-fn region(system: &TimeZoneDatabase, name: &str) -> Option<TimeZone> {
-    // The system's directory also has files that are no regions, such as `localtime` and `right/UTC`.
-    if !name.starts_with(|first: char| first.is_ascii_uppercase()) {
-        return None;
-    }
-
-    let rules = system.get(name).or_else(|_| TimeZoneDatabase::bundled().get(name)).ok()?;
+/// Uses only the bundled rules, as Java does, so that a script has the same results on every machine.
+fn region(name: &str) -> Option<TimeZone> {
+    let rules = TimeZoneDatabase::bundled().get(name).ok()?;
     // Unlike Java, the lookup ignores case.
     (rules.iana_name() == Some(name)).then_some(rules)
 }
@@ -114,20 +109,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn regions_need_no_zone_files() {
-        let tokyo = region(&TimeZoneDatabase::none(), "Asia/Tokyo").expect("a bundled region");
-        assert_eq!(tokyo.to_offset(Timestamp::UNIX_EPOCH), tz::offset(9));
+    fn a_region_has_its_offset() {
+        let tokyo = region("Asia/Tokyo").expect("a bundled region");
+        assert_eq!(tokyo.to_offset(Timestamp::UNIX_EPOCH), jiff::tz::offset(9));
     }
 
     #[test]
     fn only_the_exact_name_of_a_region_is_known() {
-        for system in [tz::db(), &TimeZoneDatabase::none()] {
-            for name in ["Europe/Berlin", "Etc/UTC", "Etc/GMT+1", "US/Pacific"] {
-                assert!(region(system, name).is_some(), "{name}");
-            }
-            for name in ["europe/berlin", "Europe/BERLIN", "Etc/Unknown", "localtime", "right/UTC"] {
-                assert!(region(system, name).is_none(), "{name}");
-            }
+        for name in ["Europe/Berlin", "Etc/UTC", "Etc/GMT+1", "US/Pacific"] {
+            assert!(region(name).is_some(), "{name}");
+        }
+        for name in ["europe/berlin", "Europe/BERLIN", "Etc/Unknown", "localtime", "right/UTC"] {
+            assert!(region(name).is_none(), "{name}");
         }
     }
 }
