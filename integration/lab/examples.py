@@ -129,7 +129,7 @@ EXAMPLES = [
 
 # Blocks that install or import a package. scripts/package-*.sh do that with the package that they have built.
 INSTALLATION = [
-    (PYTHON, "pip install klamm"),
+    (PYTHON, "pip install dist/"),
     (NODE, "npm install"),
     (JAVA, "<dependency>"),
     (JAVA, "import dev.klamm.spring.EmbeddedKafka;"),
