@@ -13,7 +13,7 @@ cd "$(dirname "$0")/.."
 PARTS=(manual lab python node java go)
 # What users wrote against the previous main, and what runs it. The pinned Python packages need the Python of that commit.
 PREVIOUS=(README.md docs examples .python-version integration/{manual,lab,clients,frameworks,peer}
-  packages/{python/tests,python/requirements-dev.txt,node/test,java/test,go/testdata} 'packages/go/*_test.go')
+  packages/{python,node,java}/README.md packages/{python/tests,python/requirements-dev.txt,node/test,java/test,go/testdata} 'packages/go/*_test.go')
 
 commit="$(cat scripts/previous-main)"
 [ "$#" != 0 ] || set -- "${PARTS[@]}"
