@@ -180,16 +180,10 @@ pub(crate) fn segment(name: &str) -> String {
     format!("{}{}", if needs_tilde(name) { "~" } else { "" }, utf8_percent_encode(name, ESCAPED))
 }
 
-/// Removes the `~` that [`segment`] puts before some names.
-pub(crate) fn without_tilde(segment: &str) -> &str {
-    segment.strip_prefix('~').filter(|rest| needs_tilde(rest)).unwrap_or(segment)
-}
-
 /// The name in a segment of a path.
 pub(crate) fn name_in(segment: &str) -> Result<Cow<'_, str>> {
-    percent_decode_str(without_tilde(segment))
-        .decode_utf8()
-        .map_err(|_| Error::invalid("The address is not UTF-8."))
+    let segment = segment.strip_prefix('~').filter(|rest| needs_tilde(rest)).unwrap_or(segment);
+    percent_decode_str(segment).decode_utf8().map_err(|_| Error::invalid("The address is not UTF-8."))
 }
 
 pub(crate) fn topic_path(topic: &str) -> String {

@@ -3,7 +3,7 @@
 use std::sync::{Arc, LazyLock};
 
 use axum::body::Body;
-use axum::extract::{RawPathParams, Request};
+use axum::extract::Request;
 use axum::http::{Method, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, on};
@@ -13,7 +13,7 @@ use futures_util::future::BoxFuture;
 use tower::ServiceExt as _;
 
 use crate::error::{Error, Result};
-use crate::form::without_tilde;
+use crate::form::name_in;
 use crate::pages::{
     clients, cluster, group, groups, lab, overview, requests, schemas, search, sql, topic, topics,
 };
@@ -100,9 +100,11 @@ static ROUTER: LazyLock<Router> = LazyLock::new(|| {
     let mut router = Router::new();
     for (method, routes) in [(MethodFilter::GET, PAGES), (MethodFilter::POST, ACTIONS)] {
         for &(path, handler) in routes {
-            let endpoint = move |Extension(visit): Extension<Arc<Visit>>, captures: RawPathParams| async move {
-                let names = PathNames::new(&captures);
-                handler(&visit, &names).await.unwrap_or_else(carry)
+            let endpoint = move |Extension(visit): Extension<Arc<Visit>>, uri: Uri| async move {
+                match PathNames::new(path, uri.path()) {
+                    Ok(names) => handler(&visit, &names).await.unwrap_or_else(carry),
+                    Err(error) => carry(error),
+                }
             };
             router = router.route(path, on(method, endpoint));
         }
@@ -119,12 +121,18 @@ struct PathNames {
 }
 
 impl PathNames {
-    fn new(captures: &RawPathParams) -> Self {
-        let capture = |wanted: &str| {
-            let found = captures.iter().find(|(key, _)| *key == wanted);
-            found.map(|(_, segment)| without_tilde(segment).to_owned()).unwrap_or_default()
-        };
-        Self { name: capture("name"), partition: capture("partition"), offset: capture("offset") }
+    /// Reads the segments as they were sent: axum's captures are decoded, which would make `%7E` the escape `~`.
+    fn new(route: &str, path: &str) -> Result<Self> {
+        let capture =
+            |wanted: &str| match route.split('/').zip(path.split('/')).find(|(part, _)| *part == wanted) {
+                Some((_, segment)) => name_in(segment).map(String::from),
+                None => Ok(String::new()),
+            };
+        Ok(Self {
+            name: capture("{name}")?,
+            partition: capture("{partition}")?,
+            offset: capture("{offset}")?,
+        })
     }
 
     fn record(&self) -> [&str; 3] {
@@ -178,6 +186,16 @@ mod tests {
         }
         for path in ["", "//", "//topics", "/topic", "/topicsx/a", "/sql/", "/lab/clusters", "/metrics"] {
             assert!(!has_path(path), "{path}");
+        }
+    }
+
+    #[test]
+    fn only_a_literal_tilde_is_an_escape() {
+        for (path, name) in
+            [("/groups/~.", "."), ("/groups/%7E.", "~."), ("/groups/%7E", "~"), ("/groups/a%2Fb", "a/b")]
+        {
+            let found = PathNames::new("/groups/{name}", path).ok().map(|names| names.name);
+            assert_eq!(found.as_deref(), Some(name), "{path}");
         }
     }
 
