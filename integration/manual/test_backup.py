@@ -28,7 +28,6 @@ group.min.session.timeout.ms=1000
 group.initial.rebalance.delay.ms=0
 """
 KEYS = {"AWS_ACCESS_KEY_ID": "tester", "AWS_SECRET_ACCESS_KEY": "secret"}
-# Servers of SeaweedFS that run at the same time need different ports, and the tests of tiered storage use 9000.
 STORE = KEYS | {"AWS_ENDPOINT_URL": "http://store:9200"}
 OPTIONS = {
     "KLAMM_TLS": "1",

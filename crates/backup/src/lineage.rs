@@ -15,10 +15,6 @@ use klamm_base::types::TimestampMs;
 use klamm_config::dynamic::LINEAGE;
 use klamm_metadata::{ConfigResource, MetadataImage};
 
-/// Time after a restore for which the copy keeps the original's last backup. The original may be running, and not have
-/// made its next one yet.
-const PROBATION_MS: i64 = 7 * 24 * 3_600_000;
-
 /// The restores from which a cluster descends, the first one first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lineage(pub Vec<RestoreEvent>);
@@ -75,12 +71,11 @@ pub(crate) struct SeriesWriter {
 }
 
 impl SeriesWriter {
-    /// Returns the ancestors whose newest complete backups this cluster must not prune yet.
-    pub fn spared(&self, now_ms: TimestampMs) -> Vec<&[RestoreEvent]> {
+    /// Returns the ancestors whose newest complete backups this cluster must not prune: those that it has not taken over from.
+    /// No time ends that, as a wrong clock would then delete the backups of a cluster that still runs.
+    pub fn spared(&self) -> Vec<&[RestoreEvent]> {
         let restores = &self.lineage.0;
-        let recent = (self.displaced..restores.len())
-            .filter(|at| now_ms.saturating_sub(restores[*at].at_ms) < PROBATION_MS);
-        recent.map(|at| &restores[..at]).collect()
+        (self.displaced..restores.len()).map(|at| &restores[..at]).collect()
     }
 }
 
@@ -231,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_restore_keeps_a_takeover_and_spares_the_other_ancestors_for_a_week() {
+    fn a_second_restore_keeps_a_takeover_and_spares_the_other_ancestors() {
         let restore = |id: u32| RestoreEvent { id, from: id.to_string(), at_ms: id.into() };
         let second = |displaced| {
             let first =
@@ -239,11 +234,8 @@ mod tests {
             admit(&Lineage(vec![restore(0), restore(1)]), Some(("1", &first)), None).expect("a descendant")
         };
         assert!(admit(&Lineage::default(), Some(("2", &second(1))), None).is_err());
-        assert_eq!(second(1).spared(1), [[restore(0)]]);
-        assert_eq!(
-            [1, PROBATION_MS, PROBATION_MS + 1].map(|now_ms| second(0).spared(now_ms).len()),
-            [2, 1, 0]
-        );
+        assert_eq!(second(1).spared(), [[restore(0)]]);
+        assert_eq!(second(0).spared().len(), 2);
     }
 
     #[test]

@@ -350,7 +350,7 @@ impl<'a> BackupRun<'a> {
 
         // Of the whole series (`None`) and of each spared cluster, the newest complete backup stays. So does the newest with
         // complete files, as a loss in tiered storage leaves its other records intact.
-        let spared = writer.spared(manifest::second_of(&self.id).unwrap_or(0) * 1_000);
+        let spared = writer.spared();
         let mut needs_complete: Vec<_> = spared.into_iter().map(Some).chain([None]).collect();
         let mut needs_files = needs_complete.clone();
 

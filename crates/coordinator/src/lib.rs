@@ -91,7 +91,7 @@ impl<T> Debug for ResponseToken<T> {
     }
 }
 
-/// Meaning of a timer to a test that sets the clock forward.
+/// Meaning of a timer when the clock jumps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimerKind {
     /// Waits for a client, which cannot act meanwhile.
@@ -100,6 +100,8 @@ pub enum TimerKind {
     Deadline,
     /// Periodic check, which finds at any later time what it would have found now.
     Round,
+    /// Such a check that deletes what is old. It waits while the node's clock is not to be trusted.
+    Expiry,
 }
 
 /// Deterministic state machine: no clock, no randomness, no storage, no tasks.
@@ -111,7 +113,7 @@ pub trait CoordinatorCore: Sized + Send + 'static {
 
     /// Decides what follows from the state that was just loaded, such as session timers of all members.
     fn start(&self, now_ms: TimestampMs) -> Decision<Self>;
-    /// Says what a timer means to a test that sets the clock forward.
+    /// Says what a timer means when the clock jumps.
     fn kind(_timer: &Self::Timer) -> TimerKind {
         TimerKind::Round
     }

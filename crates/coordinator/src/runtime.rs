@@ -40,7 +40,7 @@ const APPENDS_IN_FLIGHT_MAX: usize = 16;
 const RELOAD_DELAY_MS: i64 = 1_000;
 /// Time that requests wait for the state to load before they get an error. Most states load faster.
 const LOAD_WAIT_MS: i64 = 500;
-/// Delay after which a timer is retried whose records were refused.
+/// Delay after which a timer is retried whose records were refused, or that lacks a trusted time.
 const REFUSED_TIMER_DELAY_MS: i64 = 1_000;
 /// Delay after which a refused update is repeated.
 const UPDATE_DELAY_MS: i64 = 250;
@@ -333,6 +333,12 @@ impl<C: CoordinatorCore> RuntimeTask<C> {
     async fn serve(&mut self, running: &mut RunningCore<C>) -> ServeStopReason {
         let now = self.clock.read();
         running.start(now, self.options.ends_loaded_timers);
+        // The state is kept until its first records can be written, which saves a load for each attempt.
+        while self.journal.check(&running.events).is_err() {
+            if self.refuse_for(REFUSED_TIMER_DELAY_MS).await.is_none() {
+                return ServeStopReason::Closed;
+            }
+        }
         if running.append_events(now).is_err() {
             return ServeStopReason::StartFailed;
         }
@@ -346,8 +352,9 @@ impl<C: CoordinatorCore> RuntimeTask<C> {
             // While commits are stalled, requests get an error at once.
             let is_stalled = !can_append && running.in_flight[0].deadline_ms <= real_now_ms;
             let timeout_ms = running.next_write_timeout(can_append, real_now_ms);
-            let (timer_ms, periodic_ms) =
-                running.timers.next_deadlines(|timer| C::kind(timer) == TimerKind::Round);
+            let (timer_ms, periodic_ms) = running
+                .timers
+                .next_deadlines(|timer| matches!(C::kind(timer), TimerKind::Round | TimerKind::Expiry));
             let has_timer = can_append && timer_ms.min(periodic_ms) < MonotonicMs::MAX;
 
             tokio::select! {
@@ -493,6 +500,14 @@ impl<C: CoordinatorCore> RunningCore<C> {
         }
 
         while let Some(timer) = self.timers.pop_due(now.monotonic_ms) {
+            let is_expiry = C::kind(&timer) == TimerKind::Expiry;
+            let wall_ms = if is_expiry { self.clock.expiry_ms() } else { Some(now.wall_ms) };
+            let Some(wall_ms) = wall_ms else {
+                self.timers.arm(timer, now.monotonic_ms + REFUSED_TIMER_DELAY_MS);
+                continue;
+            };
+
+            let now = VirtualClockReading { wall_ms, ..now };
             let decision = self.core.expire(now.wall_ms, &timer);
             if self.journal.check(&decision.events).is_err() {
                 self.timers.arm(timer, now.monotonic_ms + REFUSED_TIMER_DELAY_MS);

@@ -94,7 +94,6 @@ pub use leadership::{
     ANY_BROKER_EPOCH, BrokerStatus, FollowerFetch, IsrAccepted, IsrMember, IsrOutcome, IsrProposal,
     LeaderAssignment, LeaderContext, PartitionLeadership, RegisteredBrokers,
 };
-pub use manager::retention::RetentionClock;
 pub use manager::{LogManager, LogSettings};
 pub use memory_pool::{MemoryPool, MemoryReservation};
 pub use partition::Partition;

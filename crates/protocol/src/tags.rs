@@ -3,6 +3,7 @@
 pub const ACTIVITY: u16 = u16::from_be_bytes(*b"ka");
 pub const AUTHORIZER: u16 = u16::from_be_bytes(*b"kz");
 pub const BACKUP: u16 = u16::from_be_bytes(*b"kb");
+pub const CLOCK: u16 = u16::from_be_bytes(*b"kc");
 pub const DECLARATION: u16 = u16::from_be_bytes(*b"kd");
 pub const IMPERSONATION: u16 = u16::from_be_bytes(*b"kl");
 pub const COMPACTED: u16 = u16::from_be_bytes(*b"kt");
@@ -10,7 +11,8 @@ pub const OFFSETS_ONLY: u16 = u16::from_be_bytes(*b"ko");
 pub const REGISTRY: u16 = u16::from_be_bytes(*b"ks");
 
 /// API, tag and purpose, for the manual.
-pub const ALL: [(&str, u16, &str); 8] = [
+pub const ALL: [(&str, u16, &str); 9] = [
+    ("ApiVersions", CLOCK, "a node asks another one for its id and the time of its clock"),
     ("ApiVersions", IMPERSONATION, "impersonation of a user by a node"),
     ("DescribeAcls", AUTHORIZER, "a node asks the active controller for its dry run and its super users"),
     (

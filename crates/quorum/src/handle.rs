@@ -518,6 +518,11 @@ impl QuorumHandle {
             .with_core(|core| core.membership().can_change().then(|| core.membership().voters().clone()))?
     }
 
+    /// Returns the voters, stored or static; `None` while the disk cannot be written.
+    pub fn voters(&self) -> Option<Voters> {
+        self.shared.with_core(|core| core.membership().voters().clone())
+    }
+
     /// Returns how long this node has had no leader, with the unreachable voters; `None` if it has one, or leads.
     pub fn leaderless(&self) -> Option<LeaderlessStatus> {
         self.shared.leaderless(self.shared.clock.monotonic_ms())

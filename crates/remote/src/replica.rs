@@ -29,7 +29,7 @@ pub(crate) struct TieringRound<'a> {
     pub log: &'a Arc<Partition>,
     /// Time for retention at the start of the round.
     pub now_ms: TimestampMs,
-    /// False during `log.initial.task.delay.ms`, in which only local retention applies.
+    /// False during `log.initial.task.delay.ms`, and while the clock is not to be trusted. Only local retention applies then.
     pub expires: bool,
     /// `producer.id.expiration.ms`.
     pub producer_expiration_ms: i64,

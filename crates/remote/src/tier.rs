@@ -80,7 +80,8 @@ impl Tier {
         segment: &RemoteSegment,
         reason: RemovalReason,
     ) -> bool {
-        let since_ms = self.logs.clock().now_ms() - self.preserve_ms.load(Ordering::Relaxed);
+        let preserve_ms = self.preserve_ms.load(Ordering::Relaxed);
+        let since_ms = self.logs.clock().expiry_ms().map_or(i64::MIN, |now_ms| now_ms - preserve_ms);
         self.preserves(reason) && view.removed_ms(segment.id).is_some_and(|removed_ms| removed_ms > since_ms)
     }
 

@@ -15,8 +15,8 @@ use super::snapshot::DELETED_TOPIC;
 use super::tier::key_of;
 use super::view::SegmentView;
 use super::{RemoteError, RemoteStorage};
-use klamm_base::types::{TimestampMs, TopicIdPartition, parse_kafka_id};
-use klamm_log::{Partition, RemovalReason, RetentionClock};
+use klamm_base::types::{TopicIdPartition, parse_kafka_id};
+use klamm_log::{Partition, RemovalReason};
 use klamm_metadata::{ConfigResource, MetadataImage};
 
 /// Shortest pause between two rounds, however often readers ask for one.
@@ -42,12 +42,6 @@ impl RemoteStorage {
     /// Starts rounds at the configured interval. Never returns.
     pub(crate) async fn keep_up(self: &Arc<Self>) {
         let clock = &self.host.clock;
-        let log_clock = self.host.logs.clock();
-        let mut retention = RetentionClock::new(log_clock);
-        // Time for retention, and when it was read. A jump of the clock is ignored until the reading after the next.
-        let mut retention_ms = log_clock.now_ms();
-        let mut read_at_ms = log_clock.monotonic_ms();
-
         let mut running = FuturesUnordered::new();
         // `None` while the partition's round runs.
         let mut attempts = HashMap::<TopicIdPartition, Option<CopyAttempt>>::new();
@@ -68,12 +62,6 @@ impl RemoteStorage {
             self.tier.metrics.retain(|key| jobs.contains_key(key), |topic| image.topics.get(topic).is_some());
             self.windows.lock().expire(clock.monotonic_ms());
             let created = if jobs.is_empty() { Ok(()) } else { self.journal.create().await };
-
-            if log_clock.monotonic_ms() - read_at_ms >= config.log_retention_check_interval_ms {
-                retention_ms = retention.now_ms(log_clock);
-                read_at_ms = log_clock.monotonic_ms();
-            }
-            let now_ms = log_clock.now_ms().min(retention_ms + (log_clock.monotonic_ms() - read_at_ms));
 
             let current = Arc::new(CurrentImage::new());
             // Objects of a topic that is disabled are deleted without waiting for the interval.
@@ -97,7 +85,7 @@ impl RemoteStorage {
                 let task = self.host.tasks.spawn(async move {
                     let working = async {
                         created?;
-                        storage.work(key, &job, now_ms, &current, &mut attempt).await
+                        storage.work(key, &job, &current, &mut attempt).await
                     };
                     storage.report(key, &job, Box::pin(working).await);
                     attempt
@@ -196,7 +184,6 @@ impl RemoteStorage {
         &self,
         key: TopicIdPartition,
         job: &TieringJob,
-        now_ms: TimestampMs,
         current: &CurrentImage,
         attempt: &mut CopyAttempt,
     ) -> Result<(), RemoteError> {
@@ -208,8 +195,10 @@ impl RemoteStorage {
             TieringJob::Tiered(log) => {
                 let config = self.host.metadata.broker_config();
                 let producer_expiration_ms = config.producer_id_expiration_ms.into();
-                let expires =
-                    self.host.clock.monotonic_ms() - self.started_ms >= config.log_initial_task_delay_ms;
+                let uptime_ms = self.host.clock.monotonic_ms() - self.started_ms;
+                let expiry_ms = tier.logs.expiry_ms();
+                let now_ms = expiry_ms.unwrap_or_else(|| tier.logs.clock().now_ms());
+                let expires = expiry_ms.is_some() && uptime_ms >= config.log_initial_task_delay_ms;
                 TieringRound { tier, log, now_ms, expires, producer_expiration_ms }.run(attempt).await
             }
             TieringJob::Disabled(log, view) => {

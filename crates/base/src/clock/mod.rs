@@ -3,6 +3,7 @@
 //! A clock has two readings. The wall clock timestamps records, and may jump when it is set or a laptop resumes from
 //! sleep. The monotonic clock measures durations and deadlines, so that such a jump does not expire all sessions.
 
+mod agreement;
 mod backoff;
 mod monotonic;
 mod virtual_clock;
@@ -11,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+pub use agreement::{ClockComparison, ClockStanding};
 pub use backoff::Backoff;
 pub use monotonic::MonotonicMs;
 use tokio::sync::watch;
@@ -70,6 +72,11 @@ impl Clock {
             ClockSource::System(start) => milliseconds(start.elapsed()),
             ClockSource::Virtual(now) => *now.monotonic.borrow(),
         })
+    }
+
+    /// Wall-clock time at zero of the monotonic clock. It changes only when the wall clock jumps.
+    pub fn epoch_ms(&self) -> TimestampMs {
+        self.now_ms() - self.monotonic_ms().get()
     }
 
     /// Advances a virtual clock and wakes the tasks that wait for that time.

@@ -20,7 +20,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::{Clock, MonotonicMs};
+use super::agreement::ClockAgreement;
+use super::{Clock, ClockComparison, ClockStanding, MonotonicMs};
 use crate::types::TimestampMs;
 
 /// Maximum number of runs of a periodic task during a jump. Each run catches up on the ones that were skipped.
@@ -34,6 +35,8 @@ pub struct VirtualClock {
     real_clock: Clock,
     /// `None` if the clock cannot be paused or advanced.
     adjustable: Option<Arc<AdjustableTime>>,
+    /// Unused by an adjustable clock, which all nodes of its cluster share.
+    agreement: Arc<ClockAgreement>,
     /// Identifies this clone.
     id: u64,
 }
@@ -41,7 +44,8 @@ pub struct VirtualClock {
 impl Clone for VirtualClock {
     fn clone(&self) -> Self {
         let id = self.adjustable.as_ref().map_or(0, |moved| moved.clones.fetch_add(1, Ordering::Relaxed) + 1);
-        Self { real_clock: self.real_clock.clone(), adjustable: self.adjustable.clone(), id }
+        let agreement = Arc::clone(&self.agreement);
+        Self { real_clock: self.real_clock.clone(), adjustable: self.adjustable.clone(), agreement, id }
     }
 }
 
@@ -54,7 +58,8 @@ impl Drop for VirtualClock {
 impl From<Clock> for VirtualClock {
     /// Creates a clock that follows `real_clock` and cannot be paused or advanced.
     fn from(real_clock: Clock) -> Self {
-        Self { real_clock, adjustable: None, id: 0 }
+        let agreement = Arc::new(ClockAgreement::new(&real_clock));
+        Self { real_clock, adjustable: None, agreement, id: 0 }
     }
 }
 
@@ -159,7 +164,7 @@ impl VirtualClock {
     /// Returns a clock that can be paused and advanced.
     pub fn movable(real_clock: Clock) -> Self {
         let state = VirtualClockState {
-            epoch_ms: real_clock.now_ms() - real_clock.monotonic_ms().get(),
+            epoch_ms: real_clock.epoch_ms(),
             ahead_ms: 0,
             paused_at: None,
             jump: None,
@@ -175,7 +180,8 @@ impl VirtualClock {
             task_idle: Notify::new(),
             jumping: tokio::sync::Mutex::default(),
         };
-        Self { real_clock, adjustable: Some(Arc::new(moved)), id: 0 }
+        let agreement = Arc::new(ClockAgreement::new(&real_clock));
+        Self { real_clock, adjustable: Some(Arc::new(moved)), agreement, id: 0 }
     }
 
     /// Returns a clone that is already marked busy, so that a jump cannot skip a task that has yet to start.
@@ -192,15 +198,45 @@ impl VirtualClock {
         &self.real_clock
     }
 
-    /// Wall clock: milliseconds since the Unix epoch.
+    /// Wall clock: milliseconds since the Unix epoch. If the machine's clock is wrong, it is the time of most other nodes.
+    /// Whatever destroys data uses [`Self::expiry_ms`] instead.
     pub fn now_ms(&self) -> TimestampMs {
         match &self.adjustable {
-            None => self.real_clock.now_ms(),
+            None => self.agreement.now_ms(&self.real_clock),
             Some(moved) => {
                 let state = moved.state.lock();
                 state.elapsed_ms(&self.real_clock) + state.epoch_ms
             }
         }
+    }
+
+    /// Time up to which data may expire; `None` unless most nodes have confirmed the machine's clock.
+    pub fn expiry_ms(&self) -> Option<TimestampMs> {
+        if self.is_adjustable() { Some(self.now_ms()) } else { self.agreement.expiry_ms(&self.real_clock) }
+    }
+
+    /// Time that the clocks of most nodes have reached, if they were compared.
+    pub fn majority_ms(&self) -> Option<TimestampMs> {
+        self.agreement.majority_ms(&self.real_clock)
+    }
+
+    pub fn standing(&self) -> ClockStanding {
+        self.agreement.standing(&self.real_clock)
+    }
+
+    /// Takes the result of a comparison with the other nodes. Until the first call, the node counts as alone.
+    pub fn set_comparison(&self, comparison: ClockComparison) {
+        self.agreement.set_comparison(&self.real_clock, comparison);
+    }
+
+    /// Sets the time for which expiry ignores a jump forward.
+    pub fn set_jump_delay(&self, delay_ms: i64) {
+        self.agreement.set_jump_delay(delay_ms);
+    }
+
+    /// True if a test controls this clock.
+    pub fn is_adjustable(&self) -> bool {
+        self.adjustable.is_some()
     }
 
     /// Monotonic clock: milliseconds since an arbitrary origin. It jumps only when a test advances it.
@@ -223,7 +259,7 @@ impl VirtualClock {
     pub fn read(&self) -> VirtualClockReading {
         let Some(moved) = &self.adjustable else {
             return VirtualClockReading {
-                wall_ms: self.real_clock.now_ms(),
+                wall_ms: self.now_ms(),
                 monotonic_ms: self.real_clock.monotonic_ms(),
                 skipped_ms: 0,
                 skips_until_ms: None,

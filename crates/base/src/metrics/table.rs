@@ -119,6 +119,7 @@ metrics! {
     Counter REQUEST_HANDLER_IDLE_TOTAL = "kafka_server_kafkarequesthandlerpool_requesthandleravgidlepercent_total" [], "Average idle time of the worker threads since startup, in nanoseconds.";
 
     Gauge PROBLEMS = "klamm_problems" ["kind", "severity"], "Problems that this node finds, as `klamm doctor` and the console describe them; 0 for each other kind.";
+    Gauge CLOCK_OFFSET = "klamm_clock_offset_seconds" [], "Time by which this node's clock is ahead of that of most nodes. Beyond 300 in either direction, nothing expires on it.";
     Gauge BROKER_STATE = "kafka_server_kafkaserver_brokerstate" [], "Kafka's BrokerState: 1 starting, 2 waiting to be unfenced, 3 running, 6 in controlled shutdown, 7 stopping.";
     Counter DISK_READ_BYTES = "kafka_server_kafkaserver_linux_disk_read_bytes" [], "Bytes that this process read from disks.";
     Counter DISK_WRITE_BYTES = "kafka_server_kafkaserver_linux_disk_write_bytes" [], "Bytes that this process wrote to disks.";

@@ -250,7 +250,7 @@ impl CoordinatorCore for GroupCore {
 
     fn kind(timer: &GroupTimer) -> TimerKind {
         match timer {
-            GroupTimer::Expiration => TimerKind::Round,
+            GroupTimer::Expiration => TimerKind::Expiry,
             GroupTimer::Expressions { .. } | GroupTimer::InitialDelay { .. } => TimerKind::Deadline,
             GroupTimer::Session { .. }
             | GroupTimer::Join { .. }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::settings::TransactionSettings;
 use super::state::{EPOCH_BUMP_FROM, NO_EPOCH, NO_PRODUCER_ID, TransactionMetadata, is_exhausted};
 use super::transaction_record::TransactionStateRecord;
-use crate::{CoordinatorCore, Decision, TimerChange};
+use crate::{CoordinatorCore, Decision, TimerChange, TimerKind};
 use klamm_base::error::ErrorCode;
 use klamm_base::types::{ProducerEpoch, ProducerId, TimestampMs, TopicPartition};
 use klamm_records::transaction::TransactionState;
@@ -441,6 +441,13 @@ impl CoordinatorCore for TransactionCore {
         decision.timers.push(arm(TransactionTimer::TimedOut, now_ms, self.settings.timed_out_interval_ms));
         decision.timers.push(arm(TransactionTimer::Expired, now_ms, self.settings.expired_interval_ms));
         decision
+    }
+
+    fn kind(timer: &TransactionTimer) -> TimerKind {
+        match timer {
+            TransactionTimer::TimedOut => TimerKind::Round,
+            TransactionTimer::Expired => TimerKind::Expiry,
+        }
     }
 
     fn expire(&self, now_ms: TimestampMs, timer: &TransactionTimer) -> Decision<Self> {

@@ -7,6 +7,8 @@
 //! cleaned range, keeps at least its header, so that no offset and no sequence number is reused. Offsets do
 //! not change.
 //!
+//! Unlike Kafka's cleaner, it never waits for an append: it closes an overdue active segment itself.
+//!
 //! - `range` computes how dirty a log is and up to where it can be cleaned. `filter` decides which records of
 //!   a batch stay. Both do no I/O and read no clock.
 //! - `offset_map` holds the last offset of each key in the dirty part of a log, within
@@ -37,7 +39,9 @@ use futures_util::stream::FuturesUnordered;
 
 use super::cleaner::{CleanerMetrics, CleanerSettings, CleaningStats};
 use super::manager::LogManager;
+use super::partition::context::LogContext;
 use super::partition::{Partition, PartitionInner};
+use super::settings::LogConfig;
 use klamm_base::error::StorageError;
 use klamm_base::types::TimestampMs;
 use klamm_storage::WritePurpose;
@@ -63,6 +67,20 @@ impl CleanerSettings {
     }
 }
 
+/// State of the broker on which a cleaning depends.
+#[derive(Clone, Copy)]
+struct CleaningConditions {
+    /// 0 while the clock is not to be trusted, so that no record is old enough for `min.compaction.lag.ms`.
+    now_ms: TimestampMs,
+    is_disk_full: bool,
+}
+
+impl CleaningConditions {
+    fn of(context: &LogContext) -> Self {
+        Self { now_ms: context.expiry_ms().unwrap_or(0), is_disk_full: context.is_disk_full() }
+    }
+}
+
 impl Partition {
     /// Sets whether every replica is in the ISR. Otherwise tombstones and markers stay beyond `delete.retention.ms`: a
     /// replica that missed them would serve deleted keys and aborted records.
@@ -71,11 +89,17 @@ impl Partition {
     }
 
     /// Computes how dirty the log is.
-    fn dirtiness(&self, now_ms: TimestampMs) -> LogDirtiness {
-        self.dirtiness_of(&self.inner.lock(), now_ms)
+    fn dirtiness(&self, conditions: CleaningConditions) -> LogDirtiness {
+        self.assess(&self.inner.lock(), conditions, LogDirtiness::of)
     }
 
-    fn dirtiness_of(&self, inner: &PartitionInner, now_ms: TimestampMs) -> LogDirtiness {
+    /// Applies a rule of [`range`] to the log.
+    fn assess<T>(
+        &self,
+        inner: &PartitionInner,
+        conditions: CleaningConditions,
+        rule: fn(&CleanableLog<'_>, &LogConfig, TimestampMs) -> T,
+    ) -> T {
         let offsets = inner.offsets();
         let segments: Vec<_> = inner.segments().map(|(segment, _)| *segment).collect();
         let log = CleanableLog {
@@ -84,8 +108,9 @@ impl Partition {
             last_stable: offsets.last_stable,
             segments: &segments,
             checkpoint: inner.cleaned_to,
+            is_disk_full: conditions.is_disk_full,
         };
-        LogDirtiness::of(&log, &self.log_config(), now_ms)
+        rule(&log, &self.log_config(), conditions.now_ms)
     }
 }
 
@@ -128,13 +153,13 @@ impl LogManager {
 
     /// Returns the metrics of the cleaner.
     pub fn cleaner_metrics(&self) -> CleanerMetrics {
-        let now_ms = self.shared().clock.now_ms();
+        let conditions = CleaningConditions::of(self.shared());
         let uncleanable: Vec<_> = {
             let state = self.cleaner.state.lock();
             self.all().into_iter().filter(|log| state.uncleanable.contains(&log.id())).collect()
         };
         let uncleanable_bytes: u64 =
-            uncleanable.iter().map(|log| log.dirtiness(now_ms).cleanable_bytes).sum();
+            uncleanable.iter().map(|log| log.dirtiness(conditions).cleanable_bytes).sum();
 
         let monotonic_ms = self.shared().clock.monotonic_ms();
         let state = self.cleaner.state.lock();
@@ -160,7 +185,7 @@ impl LogManager {
     /// Selects the dirtiest log that needs a cleaning, and begins that.
     fn dirtiest_log(&self, settings: &CleanerSettings) -> Option<CleaningPass> {
         let clock = &self.shared().clock;
-        let now_ms = clock.now_ms();
+        let conditions = CleaningConditions::of(self.shared());
 
         let mut state = self.cleaner.state.lock();
         state.last_run_ms = Some(clock.monotonic_ms());
@@ -182,7 +207,11 @@ impl LogManager {
                 continue;
             }
 
-            let dirtiness = partition.dirtiness(now_ms);
+            let needs_roll = partition.assess(&partition.inner.lock(), conditions, LogDirtiness::needs_roll);
+            if needs_roll {
+                partition.roll(clock.now_ms());
+            }
+            let dirtiness = partition.dirtiness(conditions);
             state.max_dirty_ratio = state.max_dirty_ratio.max(dirtiness.ratio());
             state.max_delay_ms = state.max_delay_ms.max(dirtiness.delay_ms);
 

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::CleaningConditions;
 use super::filter::index_keys;
 use super::offset_map::{OffsetMap, OffsetMapLimit};
 use super::output::OutputBounds;
@@ -28,7 +29,7 @@ use crate::partition::lease::{MaintenanceLease, WriteReceiver};
 use klamm_base::error::StorageError;
 use klamm_base::types::{Offset, ProducerId};
 use klamm_protocol::batch::BatchView;
-use klamm_storage::{WriteBatch, WritePurpose};
+use klamm_storage::WriteBatch;
 
 /// Limits of a cleaning.
 #[derive(Clone, Copy, Debug)]
@@ -105,9 +106,9 @@ impl CleaningPass {
         scope: CleaningScope,
         settings: CleaningSettings,
     ) -> Option<Self> {
-        let now_ms = partition.clock().now_ms();
+        let conditions = CleaningConditions::of(&partition.shared);
         let mut inner = partition.inner.lock();
-        let mut range = partition.dirtiness_of(&inner, now_ms);
+        let mut range = partition.assess(&inner, conditions, LogDirtiness::of);
         let start = inner.local_start;
         if scope == CleaningScope::Whole {
             range.first_dirty = start;
@@ -136,7 +137,7 @@ impl CleaningPass {
         let delays_trimming = local_start > self.start;
         if delays_trimming {
             let is_range_deleted = local_start >= self.range.first_uncleanable;
-            if is_range_deleted || partition.shared.store.refusal(WritePurpose::Records).is_some() {
+            if is_range_deleted || partition.shared.is_disk_full() {
                 return true;
             }
         }

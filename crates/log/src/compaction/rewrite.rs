@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::filter::{BatchRemainder, CompactionFilter};
+use super::filter::{BatchRemainder, CompactionFilter, FilteredBatch};
 use super::offset_map::OffsetMap;
 use super::output::{CleaningOutput, OutputBounds};
 use super::range::group_length;
@@ -98,13 +98,15 @@ impl LogRewrite {
         drop(inner);
 
         let end = segments.last().map_or(clean_to, |(_, end)| *end);
+        let expiry_ms = partition.shared.expiry_ms();
+        let new_horizon_ms = partition.clock().now_ms().saturating_add(config.delete_retention_ms);
         let filter = CompactionFilter {
             map,
             transactions: CleanedTransactions::new(partition.aborted_transactions(start, end)?),
             last_records,
             upper_bound,
-            now_ms: partition.shared.clock.now_ms(),
-            delete_retention_ms: config.delete_retention_ms,
+            now_ms: expiry_ms.unwrap_or(TimestampMs::MIN),
+            new_horizon_ms: expiry_ms.map(|_| new_horizon_ms),
             drops_tombstones,
         };
 
@@ -206,7 +208,12 @@ impl LogRewrite {
             return Ok(BatchRemainder::Nothing);
         }
 
-        let filtered = self.filter.filter(batch).map_err(damaged)?;
+        // On a full disk, the last segment may end with records that are not stable.
+        let filtered = if batch.base_offset() < self.filter.upper_bound {
+            self.filter.filter(batch).map_err(damaged)?
+        } else {
+            FilteredBatch::unchanged(batch)
+        };
         if filtered.is_purged {
             self.purged_to = batch.last_offset() + 1;
         }

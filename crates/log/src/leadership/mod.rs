@@ -568,11 +568,10 @@ impl PartitionLeadership {
         }
     }
 
-    /// Returns the smallest log start of all live replicas, except offline ones.
+    /// Returns the smallest log start of all live replicas. One with a full disk counts too, as it can be elected.
     pub fn low_watermark(&self, log_start: Offset, brokers: &RegisteredBrokers) -> Offset {
         let alive = self.followers.iter().filter(|follower| brokers.is_alive(follower.id));
-        let online = alive.filter(|follower| !self.offline.contains(&follower.id));
-        online.map(|follower| follower.log_start).fold(log_start, Offset::min)
+        alive.map(|follower| follower.log_start).fold(log_start, Offset::min)
     }
 }
 

@@ -38,7 +38,7 @@ impl Partition {
         self.begin_epoch(&mut inner, epoch);
 
         self.advance_high_watermark(&mut inner);
-        // A replica that a deletion waits for may be offline now.
+        // A replica that a deletion waits for may be gone now.
         self.complete_deletions(&mut inner);
         inner.wake();
         true

@@ -18,7 +18,8 @@ use crate::removal::RemovalGate;
 use crate::role::IsrChanges;
 use crate::tail::TailCache;
 use klamm_base::clock::VirtualClock;
-use klamm_storage::Store;
+use klamm_base::types::TimestampMs;
+use klamm_storage::{Store, WritePurpose};
 
 /// State shared by all partitions of a broker.
 pub struct LogContext {
@@ -49,6 +50,16 @@ pub struct LogContext {
 }
 
 impl LogContext {
+    /// Time up to which data may expire; `None` if this node's clock is not to be trusted. A full disk must be freed even
+    /// then, so it goes by the clocks of the other nodes.
+    pub(crate) fn expiry_ms(&self) -> Option<TimestampMs> {
+        self.clock.expiry_ms().or_else(|| self.clock.majority_ms().filter(|_| self.is_disk_full()))
+    }
+
+    pub(crate) fn is_disk_full(&self) -> bool {
+        self.store.refusal(WritePurpose::Records).is_some()
+    }
+
     /// Requests a sync of everything that is queued, within this time.
     pub(super) fn sync_within(&self, flush_ms: i64) {
         let at_ms = self.clock.real_clock().monotonic_ms().get().saturating_add(flush_ms);

@@ -15,7 +15,8 @@ use super::Partition;
 use super::inner::PreservedRange;
 use klamm_base::error::StorageError;
 use klamm_base::platform;
-use klamm_base::process::{private, shell};
+use klamm_base::process::private;
+use klamm_base::process::shell::ShellCommand;
 use klamm_base::types::Offset;
 use klamm_protocol::batch::BatchView;
 use klamm_storage::TRUNCATED_DIRECTORY;
@@ -72,7 +73,7 @@ impl Partition {
     fn log_truncation(&self, to: Offset, high_watermark: Offset, copy: Option<&Path>) {
         let partition = self.name();
         let read_with = copy.map(|file| {
-            format!("klamm dump-log --print-data-log --files {}", shell::word(&file.to_string_lossy()))
+            ShellCommand::new("klamm dump-log --print-data-log").option("--files", file.display()).to_string()
         });
 
         if to < high_watermark {

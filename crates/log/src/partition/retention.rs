@@ -8,6 +8,9 @@
 //! Unlike Kafka, retention does not wait until a whole segment is committed, but deletes it up to the high watermark.
 //! On full disks, the rest cannot be replicated before that space is free.
 //!
+//! Only the leader deletes by time, and its followers adopt its log start. A later leader's log start is adopted too, so one
+//! follower's mistake would otherwise reach all replicas.
+//!
 //! A deletion only moves the log start, below which nothing is read. [`trim`](super::trim) removes the records.
 
 use std::sync::Arc;
@@ -71,8 +74,8 @@ impl Partition {
         Ok((before, self.move_log_start(&mut inner, before, RemovalReason::DeleteRecords)))
     }
 
-    /// Applies the topic's retention settings.
-    pub(crate) fn apply_retention(&self, now_ms: TimestampMs) {
+    /// Applies the topic's retention settings. Without a time, only the limit by size applies.
+    pub(crate) fn apply_retention(&self, expiry_ms: Option<TimestampMs>) {
         self.catch_up_trimming(&mut self.inner.lock());
 
         let config = self.log_config();
@@ -87,7 +90,12 @@ impl Partition {
         }
 
         let expired_by_size = size_breach_end(&inner, config.retention_bytes);
-        let expired_by_time = time_breach_end(&inner, config.retention_ms, now_ms, expired_by_size);
+        let mut expired_by_time = expiry_ms
+            .map_or(0, |now_ms| time_breach_end(&inner, config.retention_ms, now_ms, expired_by_size));
+        if inner.role.leadership().is_none() {
+            // This still closes an active segment whose records the leader has deleted.
+            expired_by_time = expired_by_time.min(inner.log_start);
+        }
         let before = expired_by_size.max(expired_by_time).min(inner.high_watermark);
         if before <= inner.log_start && before <= inner.active.base_offset {
             return;
@@ -95,7 +103,7 @@ impl Partition {
 
         if before > inner.active.base_offset {
             // The active segment has expired too, and a new one starts.
-            self.close_active_segment(&mut inner, now_ms);
+            self.close_active_segment(&mut inner, self.shared.clock.now_ms());
         }
         drop(self.move_log_start(&mut inner, before, RemovalReason::Retention));
     }

@@ -13,7 +13,7 @@ use klamm_protocol::batch::TRANSACTIONAL;
 use klamm_storage::{KeyPrefix, WritePurpose};
 
 /// Waits for the effect of the store's background threads.
-pub(super) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
+pub(crate) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let end = Instant::now() + PATIENCE;
     while !holds() {
         assert!(Instant::now() < end, "no {what} in time");
@@ -71,7 +71,7 @@ async fn retention_deletes_the_committed_part_of_a_segment_and_keeps_the_rest() 
         fill_disk(&world).await;
 
         for _ in 0..2 {
-            partition.apply_retention(NOW_MS + 1_001);
+            partition.apply_retention(Some(NOW_MS + 1_001));
             let expected = LogOffsets { log_start: 3, last_stable: 3, high_watermark: 3, log_end: 5 };
             assert_eq!(partition.offsets(), expected);
             let tail = partition.read(3, usize::MAX, true, ReadUpTo::LogEnd).unwrap();
@@ -80,7 +80,7 @@ async fn retention_deletes_the_committed_part_of_a_segment_and_keeps_the_rest() 
 
         lead(&partition, 2, &[1, 2]);
         assert_eq!(partition.replica_fetch(&follower_fetch(2, 5, 2)), Ok(None));
-        partition.apply_retention(NOW_MS + 1_001);
+        partition.apply_retention(Some(NOW_MS + 1_001));
         partition.flush().unwrap();
         drop(partition);
         world.reopen();
@@ -115,7 +115,7 @@ async fn a_full_follower_takes_the_offsets_of_its_leader_but_no_records() {
 }
 
 #[tokio::test]
-async fn a_deletion_stops_waiting_for_replicas_that_go_offline() {
+async fn a_deletion_waits_for_replicas_with_a_full_disk() {
     let world = World::new();
     let partition = led(&world, 1, &[1], 1);
     append(&partition, batch(5)).await;
@@ -132,7 +132,11 @@ async fn a_deletion_stops_waiting_for_replicas_that_go_offline() {
         adding: Vec::new(),
         offline: vec![2, 3],
     });
-    assert_eq!(waiting.now_or_never(), Some(Ok(())));
+    assert_eq!(
+        waiting.now_or_never(),
+        None,
+        "such a replica can be elected, and would serve the records again"
+    );
 }
 
 /// Writes fail and recover while producers are sending. Acknowledged records exist exactly once and in order,
@@ -209,4 +213,47 @@ async fn a_failed_topic_deletion_is_retried() {
         tokio::task::yield_now().await;
     }
     retention.abort();
+}
+
+/// A follower of node 2 with three committed records.
+async fn follower(world: &World, config: TopicConfig) -> Arc<Partition> {
+    let partition = world.partition();
+    partition.set_config(&Arc::new(config));
+    partition.follow(FollowerAssignment { leader: Some(2), leader_epoch: 1, partition_epoch: 1 });
+    for offset in 0..3 {
+        let batches =
+            BatchBuilder::new().base_offset(offset).leader_epoch(1).record(NOW_MS, None, None).build();
+        let response = LeaderResponse { batches, leader_epoch: 1, high_watermark: 3, log_start: 0 };
+        partition.append_as_follower(&response, WriteBatch::new()).unwrap().unwrap().await.unwrap();
+    }
+    partition
+}
+
+#[tokio::test]
+async fn a_follower_deletes_by_time_only_what_its_leader_has_deleted() {
+    let world = World::new();
+    let partition = follower(&world, TopicConfig { retention_ms: 1_000, ..TopicConfig::default() }).await;
+    for log_start in [0, 2] {
+        let response =
+            LeaderResponse { batches: Bytes::new(), leader_epoch: 1, high_watermark: 3, log_start };
+        partition.append_as_follower(&response, WriteBatch::new()).unwrap();
+        partition.apply_retention(Some(NOW_MS + 1_000_000));
+        assert_eq!(partition.offsets().log_start, log_start);
+    }
+}
+
+#[tokio::test]
+async fn a_wrong_clock_expires_nothing_until_the_disk_is_full() {
+    let world = World::new();
+    let partition = world.partition_with(|config| config.retention_ms = 1_000);
+    append(&partition, batch(2)).await;
+    let clock = world.logs().clock();
+    let epoch_ms = clock.real_clock().epoch_ms() + 86_400_000;
+    clock.set_comparison(klamm_base::clock::ClockComparison::Majority { epoch_ms, is_shared: true });
+
+    partition.apply_retention(world.logs().expiry_ms());
+    assert_eq!(partition.offsets().log_start, 0);
+    fill_disk(&world).await;
+    partition.apply_retention(world.logs().expiry_ms());
+    assert_eq!(partition.offsets().log_start, 2, "by the time of the other nodes");
 }

@@ -5,7 +5,7 @@ mod append;
 mod checkpoint;
 mod damage;
 mod flips;
-mod full;
+pub(crate) mod full;
 mod large_batches;
 mod model;
 mod producers;

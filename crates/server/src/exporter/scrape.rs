@@ -18,6 +18,7 @@ use crate::node::{BrokerHandles, problems};
 use crate::quota::clients::QuotaUsage;
 use crate::quota::{NodeQuotas, QuotaKind};
 use klamm_activity::problems::ProblemKind;
+use klamm_base::clock::ClockStanding;
 use klamm_base::clock::MonotonicMs;
 use klamm_base::metrics::{MetricsSnapshot, table};
 use klamm_base::platform;
@@ -113,6 +114,12 @@ fn put_problems(samples: &MetricsSnapshot, broker: &BrokerHandles) {
     for kind in ProblemKind::ALL {
         let number = findings.iter().filter(|finding| finding.kind == *kind).count();
         samples.put(&table::PROBLEMS, &kind.labels(), count(number));
+    }
+
+    if let ClockStanding::Agreed { ahead_ms } | ClockStanding::Apart { ahead_ms } =
+        broker.logs.clock().standing()
+    {
+        samples.put(&table::CLOCK_OFFSET, &[], ahead_ms / 1_000);
     }
 }
 

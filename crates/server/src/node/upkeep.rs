@@ -42,11 +42,16 @@ pub fn run_token_expiry(handles: &BrokerHandles, config: &BrokerConfig, tasks: &
 
     let metadata = Arc::clone(&handles.metadata);
     let clock = handles.clock.clone();
+    let log_clock = handles.logs.clock().clone();
     let stopping = handles.stopping.clone();
     tasks.spawn(async move {
         while stopping.run_until_cancelled(tokio::time::sleep(interval)).await.is_some() {
-            if metadata.is_active() && metadata.image().security.tokens().next().is_some() {
-                let now_ms = clock.now_ms();
+            if metadata.is_active()
+                && metadata.image().security.tokens().next().is_some()
+                && let Some(expiry_ms) = log_clock.expiry_ms()
+            {
+                // Tokens do not follow the clock of the lab.
+                let now_ms = expiry_ms.min(clock.now_ms());
                 // Another controller continues if this one is no longer active.
                 let _ = metadata.ask(move |context| tokens::sweep(context, now_ms)).await;
             }

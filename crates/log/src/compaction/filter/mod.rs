@@ -37,6 +37,13 @@ pub(super) struct FilteredBatch {
     pub(super) is_purged: bool,
 }
 
+impl FilteredBatch {
+    pub(super) fn unchanged(batch: &BatchView) -> Self {
+        let records = u64::try_from(batch.record_count()).unwrap_or(0);
+        Self { kept: BatchRemainder::Same, records_read: records, records_kept: records, is_purged: false }
+    }
+}
+
 /// Rules and state of a cleaning.
 pub(super) struct CompactionFilter {
     /// Last offset of each key in the dirty part of the log.
@@ -49,8 +56,8 @@ pub(super) struct CompactionFilter {
     /// not lost.
     pub(super) upper_bound: Offset,
     pub(super) now_ms: TimestampMs,
-    /// Time that tombstones and markers stay after everything that they hide is gone.
-    pub(super) delete_retention_ms: i64,
+    /// Time until which the tombstones and markers stay that this cleaning finds first; `None` leaves that to a later one.
+    pub(super) new_horizon_ms: Option<TimestampMs>,
     /// False if a replica may lack tombstones and markers, or retention is on hold. They then stay.
     pub(super) drops_tombstones: bool,
 }
@@ -98,9 +105,8 @@ impl CompactionFilter {
 
         // The first cleaning that finds a tombstone, or a marker without data, sets the time of its removal.
         let needs_horizon = is_marker_without_data || kept.iter().any(|record| !record.has_value);
-        if needs_horizon && horizon.is_none() {
-            let new_horizon = self.now_ms.saturating_add(self.delete_retention_ms);
-            return Ok((BatchRemainder::Rebuilt(rebuild(batch, &kept, Some(new_horizon))), count));
+        if needs_horizon && horizon.is_none() && self.new_horizon_ms.is_some() {
+            return Ok((BatchRemainder::Rebuilt(rebuild(batch, &kept, self.new_horizon_ms)), count));
         }
 
         if kept.len() == records.len() {

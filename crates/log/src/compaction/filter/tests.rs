@@ -41,7 +41,7 @@ fn filter(keys: &[(&str, Offset)], latest: Offset) -> CompactionFilter {
         last_records: HashMap::new(),
         upper_bound: 1_000,
         now_ms: NOW_MS,
-        delete_retention_ms: DAY_MS,
+        new_horizon_ms: Some(NOW_MS + DAY_MS),
         drops_tombstones: true,
     }
 }

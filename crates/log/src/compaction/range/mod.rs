@@ -14,6 +14,8 @@ pub(super) struct CleanableLog<'a> {
     pub(super) segments: &'a [Segment],
     /// End of the last cleaning.
     pub(super) checkpoint: Option<Offset>,
+    /// True if the disk is full. The rest of a segment then cannot become stable before its space is free.
+    pub(super) is_disk_full: bool,
 }
 
 /// Expected result of cleaning a log.
@@ -21,7 +23,7 @@ pub(super) struct CleanableLog<'a> {
 pub(super) struct LogDirtiness {
     /// First offset whose key was not indexed yet.
     pub(super) first_dirty: Offset,
-    /// End of the cleanable range, at the start of a segment.
+    /// End of the cleanable range: the start of a segment, or on a full disk the last stable offset.
     pub(super) first_uncleanable: Offset,
     pub(super) clean_bytes: u64,
     pub(super) cleanable_bytes: u64,
@@ -45,7 +47,8 @@ impl LogDirtiness {
         if let Some(segment) = first_too_new(dirty, config.min_compaction_lag_ms, now_ms) {
             limit = limit.min(segment.base_offset);
         }
-        let first_uncleanable = log.floor(limit.max(first_dirty)).min(active_base);
+        let limit = limit.max(first_dirty).min(active_base);
+        let first_uncleanable = if log.is_disk_full { limit } else { log.floor(limit) };
 
         let cleanable = log.between(first_dirty.min(first_uncleanable), first_uncleanable);
         let clean_count = log.segments.partition_point(|segment| segment.base_offset < first_dirty);
@@ -56,6 +59,24 @@ impl LogDirtiness {
             cleanable_bytes: total_bytes(cleanable),
             delay_ms: compaction_delay_ms(dirty, config.max_compaction_lag_ms, now_ms),
         }
+    }
+
+    /// True if the active segment has to be closed without an append, for which a cleaning would otherwise wait: its records
+    /// exceed `max.compaction.lag.ms`, or the disk is full and a cleaning is due with them.
+    pub(super) fn needs_roll(log: &CleanableLog<'_>, config: &LogConfig, now_ms: TimestampMs) -> bool {
+        let Some(active) = log.segments.last().filter(|active| active.size_bytes > 0) else { return false };
+        // Records with old timestamps must not close a segment at every check.
+        let since_ms = active.first_timestamp.max(active.created_ms);
+        if now_ms.saturating_sub(since_ms) > config.max_compaction_lag_ms {
+            return true;
+        }
+        if !log.is_disk_full {
+            return false;
+        }
+
+        let segments = [log.segments, &[Segment::new(log.log_end, now_ms)]].concat();
+        let rolled = Self::of(&CleanableLog { segments: &segments, ..*log }, config, now_ms);
+        rolled.first_uncleanable > active.base_offset && rolled.is_due(config.min_cleanable_dirty_ratio)
     }
 
     /// Returns the dirty part of the bytes, from 0 to 1.

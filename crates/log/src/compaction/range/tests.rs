@@ -38,6 +38,7 @@ impl Default for Log {
 fn dirtiness(log: &Log, config: &LogConfig) -> LogDirtiness {
     let segments = segments();
     let view = CleanableLog {
+        is_disk_full: false,
         log_start: log.start,
         log_end: 40,
         last_stable: log.last_stable,

@@ -73,7 +73,7 @@ async fn a_deleted_segment_does_not_pass_its_timestamp_on() {
     let pass = world.logs().dirtiest_log(&CleanerSettings::default()).unwrap();
     partition.delete_records(1).await.unwrap();
     world.logs().clean(pass).await;
-    partition.apply_retention(NOW_MS + 7 * DAY_MS + 1);
+    partition.apply_retention(Some(NOW_MS + 7 * DAY_MS + 1));
     assert_eq!(partition.offsets().log_start, 2);
 }
 

@@ -108,6 +108,22 @@ async fn the_newest_record_of_each_key_is_kept() {
 }
 
 #[tokio::test]
+async fn a_full_disk_is_freed_without_an_append() {
+    let world = World::new();
+    let partition = world.partition_with(|config| config.cleanup_policy = vec!["compact".into()]);
+    for round in 0..10 {
+        put(&partition, NOW_MS + round, "a b").await;
+    }
+    world.logs().clean_now().await;
+    assert!(shown(&partition, 0).starts_with("0:a 1:b 2:a"), "the active segment stays while there is space");
+
+    world.logs().store().set_free_bytes(200 << 20);
+    crate::tests::full::until("a full disk", || world.logs().shared().is_disk_full()).await;
+    world.logs().clean_now().await;
+    assert_eq!(shown(&partition, 0), "18:a 19:b");
+}
+
+#[tokio::test]
 async fn a_cleaning_continues_where_the_last_one_ended() {
     let world = World::new();
     let partition = world.partition_with(compacted);
@@ -117,12 +133,12 @@ async fn a_cleaning_continues_where_the_last_one_ended() {
     world.logs().clean_now().await;
     let cleaned_to = partition.inner.lock().cleaned_to.unwrap();
     assert_eq!(cleaned_to, partition.inner.lock().active.base_offset);
-    let clean = partition.dirtiness(NOW_MS);
+    let clean = partition.dirtiness(CleaningConditions::of(world.logs().shared()));
     assert_eq!((clean.first_dirty, clean.cleanable_bytes), (cleaned_to, 0));
     for round in 6..12 {
         put(&partition, NOW_MS + round, "a b c d e f").await;
     }
-    assert!(partition.dirtiness(NOW_MS).cleanable_bytes > 0);
+    assert!(partition.dirtiness(CleaningConditions::of(world.logs().shared())).cleanable_bytes > 0);
     world.logs().clean_now().await;
     let active = partition.inner.lock().active.base_offset;
     let below: Vec<_> = shown(&partition, 0)

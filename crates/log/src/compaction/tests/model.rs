@@ -256,7 +256,7 @@ impl Run<'_> {
     ) {
         let partition = self.partition();
         let now_ms = self.world.clock.now_ms();
-        let dirtiness = partition.dirtiness(now_ms);
+        let dirtiness = partition.dirtiness(CleaningConditions { now_ms, is_disk_full: false });
         if !dirtiness.is_due(0.0) {
             return;
         }

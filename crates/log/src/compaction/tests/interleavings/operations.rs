@@ -162,7 +162,7 @@ async fn delete_records(rig: &Rig, offset: Offset) {
 
 fn apply_retention(rig: &Rig, offset: Offset) {
     let (log, now_ms) = (rig.log(), NOW_MS + offset);
-    log.apply_retention(now_ms);
+    log.apply_retention(Some(now_ms));
     let (ledger, offsets) = (&mut rig.model().ledger, log.offsets());
     assert!(ledger.required(ledger.local_start..offsets.log_start).all(|record| record.time < now_ms));
     assert!(offsets.log_start <= offsets.high_watermark);
