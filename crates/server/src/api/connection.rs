@@ -57,6 +57,8 @@ pub(crate) struct ClientConnection {
     /// Local address, by which the client reached this broker.
     pub(crate) local: SocketAddr,
     pub(crate) peer: SocketAddr,
+    /// True if the broker had withdrawn from its clients when it accepted the connection.
+    pub(crate) is_only_for_nodes: bool,
     /// Name and version of the client's software, once it has sent them (KIP-511).
     pub(crate) software: OnceLock<(String, String)>,
     /// Dropped with the connection, so that weak references show its end.
@@ -93,6 +95,7 @@ impl ClientConnection {
             listener,
             local,
             peer,
+            is_only_for_nodes: false,
             software: OnceLock::new(),
             alive: Arc::default(),
             holds: Arc::default(),

@@ -81,6 +81,8 @@ pub(crate) enum Disconnect {
     Withheld(String),
     /// A fault rule of the lab closes the connection.
     Injected,
+    /// The broker has withdrawn from its clients.
+    Withdrawn,
 }
 
 impl Disconnect {
@@ -98,6 +100,9 @@ impl fmt::Display for Disconnect {
             Self::Unencodable(reason) => write!(f, "{reason}"),
             Self::Withheld(reason) => write!(f, "response withheld: {reason}"),
             Self::Injected => f.write_str("disconnected by a fault rule of the lab"),
+            Self::Withdrawn => {
+                f.write_str("this node's metadata is outdated, so the client has to ask another one")
+            }
         }
     }
 }

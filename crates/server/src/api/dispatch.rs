@@ -12,6 +12,7 @@ use super::handlers::{alter_configs, api_versions, incremental_alter_configs};
 use super::request::EncodedRequest;
 use super::response::ResponseFuture;
 use super::{call_handler, entry, faults, forward};
+use crate::faults::is_of_node;
 use crate::node::BrokerHandles;
 use klamm_activity::text;
 use klamm_base::error::ErrorCode;
@@ -104,6 +105,10 @@ pub(crate) fn start(
     request: EncodedRequest,
     mut context: RequestContext,
 ) -> Result<ResponseFuture, Disconnect> {
+    if context.connection.is_only_for_nodes && is_refused_by_withdrawal(&request, &context) {
+        return Err(Disconnect::Withdrawn);
+    }
+
     let Some(trace) = RequestTrace::begin(&context, &request) else {
         return start_with_rules(request, context);
     };
@@ -111,6 +116,15 @@ pub(crate) fn start(
     trace.note_request(&request);
     context.trace = Some(Arc::clone(&trace));
     trace.watch(start_with_rules(request, context))
+}
+
+/// A broker that has withdrawn still takes part in the quorum, as the others may need its vote.
+#[cold]
+fn is_refused_by_withdrawal(request: &EncodedRequest, context: &RequestContext) -> bool {
+    let client_id = context.client_id();
+    let is_node = is_of_node(client_id) || client_id.starts_with("raft-client-");
+    context.broker.withdrawal.borrow().refuses_clients
+        && (!is_node || request.api.listeners == ListenerKind::Broker)
 }
 
 /// Starts a request, within the limit of `--kafka-version` and under the lab's fault rules if there are any.

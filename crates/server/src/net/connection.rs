@@ -178,7 +178,8 @@ impl From<Disconnect> for ConnectionFailure {
             Disconnect::FailedUnanswered(_)
             | Disconnect::Unencodable(_)
             | Disconnect::Withheld(_)
-            | Disconnect::Injected => Self::Unanswered(reason),
+            | Disconnect::Injected
+            | Disconnect::Withdrawn => Self::Unanswered(reason),
         }
     }
 }

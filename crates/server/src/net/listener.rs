@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -17,7 +17,6 @@ use super::tls::ListenerTls;
 use crate::api::{AdvertisedListener, ClientConnection};
 use crate::node::BrokerHandles;
 use crate::node::cluster::broker_checks;
-use crate::node::disk_watch::BrokerWithdrawal;
 use crate::node::failure_log::ClientFailureKind;
 use klamm_activity::explain::Explanation;
 use klamm_activity::explain::connection::{too_fast, too_many};
@@ -63,7 +62,7 @@ pub fn serve(
     });
 }
 
-/// Accepts connections. While the broker has withdrawn from service, it closes all of them, and each new one at once.
+/// Accepts connections, and closes them all when the broker withdraws from its clients.
 async fn accept_all(
     mut sockets: ListenerSockets,
     listener: Arc<AdvertisedListener>,
@@ -84,28 +83,18 @@ async fn accept_all(
                 accept(stream, peer, counts.opened(), &listener, &broker, &options).await;
             }
         };
-        run_until(serving, &mut withdrawal, |state| state.is_confirmed()).await;
+        // The sender lives in the handles.
+        let withdrawn = async {
+            let _ = withdrawal.wait_for(|state| !state.refuses_clients).await;
+            let _ = withdrawal.wait_for(|state| state.refuses_clients).await;
+        };
+        tokio::select! {
+            () = serving => {}
+            () = withdrawn => {}
+        }
 
         // A closed connection is the one signal on which every client asks another node for the metadata.
         options.stopping.cancel();
-        let refusing = async {
-            loop {
-                drop(sockets.accept().await);
-            }
-        };
-        run_until(refusing, &mut withdrawal, |state| !state.is_confirmed()).await;
-    }
-}
-
-/// Runs `work` until the withdrawal state satisfies `is_reached`.
-async fn run_until(
-    work: impl Future<Output = ()>,
-    withdrawal: &mut watch::Receiver<BrokerWithdrawal>,
-    is_reached: fn(&BrokerWithdrawal) -> bool,
-) {
-    tokio::select! {
-        () = work => {}
-        _ = withdrawal.wait_for(is_reached) => {}
     }
 }
 
@@ -148,7 +137,9 @@ async fn accept(
         }
     };
 
-    let connection = Arc::new(ClientConnection::new(Arc::clone(listener), local, peer));
+    let mut connection = ClientConnection::new(Arc::clone(listener), local, peer);
+    connection.is_only_for_nodes = broker.withdrawal.borrow().refuses_clients;
+    let connection = Arc::new(connection);
     let options = NetOptions { stopping: options.stopping.child_token(), ..options.clone() };
     admitted.mark_served(Arc::clone(&connection), options.stopping.clone());
 

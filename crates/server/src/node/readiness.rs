@@ -69,7 +69,7 @@ impl StartupProgress {
         let health = broker.logs.store().health().borrow().clone();
         // The health explains a failure, but knows of a hang only later.
         let withdrawal = *broker.withdrawal.borrow();
-        if let Some(cause) = withdrawal.cause()
+        if let Some(cause) = withdrawal.fault
             && !health.has_failed()
         {
             return Some(cause.to_owned());
@@ -79,7 +79,7 @@ impl StartupProgress {
         if !inputs.is_stopping && !suffices(&health) {
             return Some(health.to_string());
         }
-        inputs.why_not_ready()
+        inputs.why_not_ready().or_else(|| withdrawal.cause().map(str::to_owned))
     }
 
     fn readiness_inputs(&self, broker: &BrokerHandles) -> ReadinessInputs {
