@@ -52,6 +52,7 @@ kinds! {
     NotReady = "not_ready", CRITICAL;
     NotVoter = "not_voter", WARNING;
     UnreachableBroker = "unreachable_broker", WARNING;
+    ClockSkew = "clock_skew", WARNING;
     FailedFollowers = "failed_followers", WARNING;
     MetadataErrors = "metadata_errors", WARNING;
     StoreFailure = "store_failure", CRITICAL;
@@ -184,6 +185,8 @@ pub struct PartitionProblems<'a> {
     owners: BTreeSet<NodeId>,
     lagging: Names,
     late: BTreeSet<NodeId>,
+    /// Those of them whose replicas are offline.
+    offline: BTreeSet<NodeId>,
     refusing: Names,
     dependents: BTreeMap<NodeId, Dependents<'a>>,
 }
@@ -200,6 +203,7 @@ impl<'a> PartitionProblems<'a> {
         if isr.len() < replicas.len() {
             self.lagging.add(format_args!("{topic}-{index}"));
             self.late.extend(replicas.iter().filter(|id| !isr.contains(id)));
+            self.offline.extend(offline.iter().filter(|id| !isr.contains(id)));
         }
 
         // As in Kafka, a partition never needs more in-sync replicas than it has replicas.
@@ -228,8 +232,17 @@ impl<'a> PartitionProblems<'a> {
     pub fn failures(&self, address: &str) -> Vec<ClassifiedProblem> {
         let Self { leaderless, lagging, refusing, .. } = self;
         let ids = |ids: &BTreeSet<NodeId>| ids.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
-        let catch_up =
-            format!("Start these brokers, or wait until they have caught up: {}.", ids(&self.late));
+        let running = &self.late - &self.offline;
+        let start = format!(
+            "These brokers are down, or their disks are full or have failed. Repair or start them: {}.",
+            ids(&self.offline)
+        );
+        let wait = format!(
+            "Wait until these brokers have caught up, or solve the problems that they report: {}.",
+            ids(&running)
+        );
+        let advice = [(!self.offline.is_empty()).then_some(start), (!running.is_empty()).then_some(wait)];
+        let catch_up = advice.into_iter().flatten().collect::<Vec<_>>().join(" ");
 
         let mut findings = Vec::new();
         if !leaderless.is_empty() {

@@ -12,7 +12,7 @@ use crate::report::{self, RestoredPartition};
 use crate::retention;
 use crate::tiered::TieredLog;
 use crate::verdict::{BackupAssessment, BackupState};
-use klamm_base::process::shell;
+use klamm_base::process::shell::ShellCommand;
 use klamm_command::{join, print_aligned};
 use klamm_metadata::MetadataImage;
 use klamm_metadata::recover::ShortList;
@@ -140,7 +140,7 @@ impl RestoreOutcome {
 
         let RestoredIdentity { node_id, cluster_id, voters, is_configured } = &self.identity;
 
-        let data = shell::word(&start.data.display().to_string());
+        let data = start.data.display();
         if *is_configured {
             let others = join(voters.iter().filter(|id| *id != node_id), ", ");
             let then = if voters.is_empty() {
@@ -151,8 +151,8 @@ impl RestoreOutcome {
                 String::new()
             } else {
                 format!(
-                    " Only then start node(s) {others} with empty directories: they get their replicas from it. If \
-                     klamm.cluster.auto.create is false, override it with true for that start."
+                    " Only then start node(s) {others} with empty directories, this once with --override \
+                     klamm.cluster.auto.create=true: they get their replicas from it."
                 )
             };
             return writeln!(
@@ -162,21 +162,24 @@ impl RestoreOutcome {
             );
         }
 
-        let mut command = "klamm".to_owned();
+        let mut command = ShellCommand::new("klamm");
         if let Some(url) = start.remote.or_else(|| self.backed.as_ref()?.manifest.remote.as_deref()) {
-            command += &format!(" --remote {}", shell::word(url));
+            command = command.option("--remote", url);
             if start.instance_credentials {
-                command += " --override klamm.remote.instance.credentials=true";
+                command = command.literal("--override klamm.remote.instance.credentials=true");
             }
             if let Some(count) = self.remote_partitions {
-                command +=
-                    &format!(" --override rlmm.config.remote.log.metadata.topic.num.partitions={count}");
+                command = command.option(
+                    "--override",
+                    format!("rlmm.config.remote.log.metadata.topic.num.partitions={count}"),
+                );
             }
         }
+        let command = command.option("--data-dir", data).option("--override", format!("node.id={node_id}"));
         writeln!(
             output,
             "Restored as node {node_id} of the new single-node cluster {cluster_id}. Restart all clients after you start it:\n  \
-             {command} --data-dir {data} --override node.id={node_id}"
+             {command}"
         )
     }
 }
@@ -189,7 +192,7 @@ fn print_backup(
     let nodes = join(nodes.iter().map(|node| node.id), ", ");
     let checked = if verdict.state == BackupState::Damaged { "It is DAMAGED" } else { "All checksums match" };
     writeln!(output, "Backup of cluster {cluster_id} at {created}, with node(s) {nodes}. {checked}.")?;
-    if !manifest.writer.spared(manifest.created_ms()).is_empty() {
+    if !manifest.writer.spared().is_empty() {
         writeln!(
             output,
             "A restored cluster has made this backup ({}). If that was only a trial, find the original's last \

@@ -23,6 +23,40 @@ pub fn clipped_to_bytes(text: &str, bytes_max: usize) -> String {
     [&text[..text.floor_char_boundary(bytes_max)], "…"].concat()
 }
 
+/// Escapes what could move a terminal's cursor, change its state or reorder a line.
+pub fn printable(text: &str) -> String {
+    let mut printable = String::with_capacity(text.len());
+    for character in text.chars() {
+        let is_directional = matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        if character.is_control() || is_directional {
+            printable.extend(character.escape_default());
+        } else {
+            printable.push(character);
+        }
+    }
+    printable
+}
+
+/// Shows a URL or an address without its user, password and query. It need not be valid, as errors quote it.
+pub struct RedactedUrl<'a>(pub &'a str);
+
+impl Display for RedactedUrl<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let is_scheme =
+            |text: &str| text.chars().all(|letter| letter.is_ascii_alphanumeric() || "+-._".contains(letter));
+        let start = self
+            .0
+            .split_once("://")
+            .filter(|(scheme, _)| is_scheme(scheme))
+            .map_or(0, |(scheme, _)| scheme.len() + 3);
+        let (scheme, rest) = self.0.split_at(start);
+        // A password that is not percent-encoded may contain any delimiter.
+        let (credentials, rest) = rest.rsplit_once('@').map_or(("", rest), |(_, rest)| ("***@", rest));
+        let (rest, query) = rest.split_once('?').map_or((rest, ""), |(rest, _)| (rest, "?***"));
+        write!(f, "{scheme}{credentials}{}{query}", printable(rest))
+    }
+}
+
 /// True if a text matches a pattern in which `*` stands for any text. Nothing else is special, and case counts.
 pub fn matches_wildcard(pattern: &str, text: &str) -> bool {
     // The library needs a wildcard for one character, and gets NUL. A pattern with NUL, as in a forged certificate,
@@ -138,6 +172,18 @@ fn java_binary(value: impl LowerExp) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_url_is_shown_without_credentials() {
+        for (url, shown) in [
+            ("https://ann:p@ss/w?rd@host:1/path", "https://***@host:1/path"),
+            ("ann:a://b@host:1", "***@host:1"),
+            ("az://container/prefix?sig=secret", "az://container/prefix?***"),
+            ("host:9092", "host:9092"),
+        ] {
+            assert_eq!(RedactedUrl(url).to_string(), shown);
+        }
+    }
 
     #[test]
     fn typos_get_a_suggestion_and_other_names_none() {

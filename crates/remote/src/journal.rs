@@ -239,7 +239,6 @@ impl TopicJournal {
             return Ok(());
         }
         let (replicas, configs) = self.settings.for_brokers(self.host.metadata.expected_brokers());
-        self.host.metadata.warn_of_few_replicas(TOPIC, replicas);
         let unclean = ("unclean.leader.election.enable", "false".to_owned());
         let topic = NewTopic::new(TOPIC, self.settings.partitions, replicas)
             .with_configs(configs)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::acl::{Acl, Operation, ResourceType, WILDCARD};
 use super::authorizer::DecisionReason;
 use super::principal::Principal;
-use klamm_base::process::shell;
+use klamm_base::process::shell::ShellCommand;
 use klamm_base::text::clipped_to_bytes;
 
 /// Number of distinct denials that are kept. The principal with the most loses its oldest, so it cannot displace the others.
@@ -56,10 +56,14 @@ impl DeniedAction {
             return format!("denied by {}", acl.to_string().escape_debug());
         }
 
+        let names = [&*self.resource, self.principal.name()];
         // `kafka-acls` trims its arguments as Java does.
-        let is_wildcard = |name: &str| name.trim_matches(|character: char| character <= ' ') == WILDCARD;
-        if is_wildcard(&self.resource) || is_wildcard(self.principal.name()) {
+        let trimmed = names.map(|name| name.trim_matches(|character: char| character <= ' '));
+        if trimmed.contains(&WILDCARD) {
             return "no command: an ACL for the name * would apply to all names".to_owned();
+        }
+        if trimmed != names {
+            return "no command: kafka-acls removes the white space around a name, and would allow another one".to_owned();
         }
 
         let option = match self.resource_type {
@@ -70,22 +74,19 @@ impl DeniedAction {
             ResourceType::DelegationToken => "--delegation-token",
             ResourceType::User => "--user-principal",
         };
-        let resource = if self.resource_type == ResourceType::Cluster {
-            String::new()
+        let mut command = ShellCommand::new("kafka-acls --add")
+            .option("--allow-principal", self.principal.as_str())
+            .option("--operation", self.operation);
+        command = if self.resource_type == ResourceType::Cluster {
+            command.literal(option)
         } else {
-            format!(" {}", shell::word(&self.resource))
+            command.option(option, &self.resource)
         };
-        let principal = shell::word(self.principal.as_str());
         // A producer is denied this before it names its topic.
-        let comment = if self.operation == Operation::IdempotentWrite {
-            " # or WRITE on its topics, which a producer needs in any case"
-        } else {
-            ""
-        };
-        format!(
-            "kafka-acls --add --allow-principal {principal} --operation {} {option}{resource}{comment}",
-            self.operation
-        )
+        if self.operation == Operation::IdempotentWrite {
+            command = command.literal("# or WRITE on its topics, which a producer needs in any case");
+        }
+        command.to_string()
     }
 }
 

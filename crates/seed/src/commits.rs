@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::document::{OffsetSeed, SeedContents, SeedPosition};
 use super::plan::TopicPlan;
 use klamm_base::error::ErrorCode;
+use klamm_base::process::shell::ShellCommand;
+use klamm_base::text::printable;
 use klamm_base::types::{Offset, TopicPartition};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
@@ -125,10 +127,15 @@ pub(super) fn withdraw<'a>(
 
 fn stale_commit(group: &str, key: &TopicPartition, found: Offset, seed_offset: Offset) -> String {
     let TopicPartition { topic, partition } = key;
+    let reset = ShellCommand::new("klamm consumer-groups --reset-offsets")
+        .option("--group", group)
+        .option("--topic", format!("{topic}:{partition}"))
+        .option("--to-offset", seed_offset)
+        .literal("--execute");
+    let group = printable(group);
     format!(
         "group {group} keeps offset {found} of {topic}-{partition}, which it committed before these records were loaded. To use \
-         the file's offset, stop its consumers and run klamm consumer-groups --reset-offsets --group {group} --topic \
-         {topic}:{partition} --to-offset {seed_offset} --execute"
+         the file's offset, stop its consumers and run {reset}"
     )
 }
 
@@ -137,9 +144,13 @@ fn stale_refusal(
     TopicPartition { topic, partition }: &TopicPartition,
     found: Offset,
 ) -> Failure {
+    let delete = ShellCommand::new("klamm consumer-groups --delete-offsets")
+        .option("--group", group)
+        .option("--topic", topic);
+    let group = printable(group);
     Failure::Failed(format!(
         "group {group} has committed offset {found} of {topic}-{partition} before its records are loaded, so nothing was written. \
-         Before you seed again, stop its consumers and run klamm consumer-groups --delete-offsets --group {group} --topic {topic}"
+         Before you seed again, stop its consumers and run {delete}"
     ))
 }
 

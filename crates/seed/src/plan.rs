@@ -16,6 +16,7 @@ use super::topics::{self, Description};
 use super::write::{Placer, SeedWriter};
 use klamm_base::clock::DATED_CLIENT_ID;
 use klamm_base::error::ErrorCode;
+use klamm_base::process::shell::ShellCommand;
 use klamm_base::types::{Offset, TimestampMs};
 use klamm_client::cluster::Cluster;
 use klamm_client::failure::Failure;
@@ -397,9 +398,10 @@ fn skipped(topic: &str, reason: &str) -> String {
     if topic == klamm_registry::TOPIC {
         return text;
     }
+    let dump = ShellCommand::new("klamm dump DIR --strict").option("--topic", topic);
     format!(
         "{text}. To load them: (1) stop its producers and consumers; \
-         (2) to keep its present records, save them with klamm dump DIR --strict --topic {topic}, and append the lines of that \
+         (2) to keep its present records, save them with {dump}, and append the lines of that \
          .jsonl file to the seed's records, without \"partition\" if the number of partitions differs; \
          (3) delete the topic; (4) seed again"
     )

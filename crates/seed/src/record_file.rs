@@ -10,6 +10,7 @@ use super::limits::{Config, TopicLimits, stored_bytes};
 use super::record::{Line, SeedRecord};
 use super::schemas::is_marker;
 use super::source::{BUFFER_BYTES, LINE_BYTES_MAX};
+use klamm_base::process::private;
 use klamm_base::types::{Offset, TimestampMs, TopicPartition};
 use klamm_client::failure::Failure;
 use klamm_client::reader::Scan;
@@ -99,7 +100,9 @@ impl RecordFile {
 
         let writer = match &mut self.writer {
             Some(writer) => writer,
-            none => none.insert(BufWriter::with_capacity(BUFFER_BYTES, File::create_new(&self.path)?)),
+            none => {
+                none.insert(BufWriter::with_capacity(BUFFER_BYTES, private::create_new_file(&self.path)?))
+            }
         };
         Ok(writer.write_all(&self.line)?)
     }
@@ -108,7 +111,7 @@ impl RecordFile {
     pub fn finish(self) -> io::Result<()> {
         let file = match self.writer {
             Some(writer) => writer.into_inner().map_err(io::IntoInnerError::into_error)?,
-            None => File::create_new(&self.path)?,
+            None => private::create_new_file(&self.path)?,
         };
         file.sync_all()
     }

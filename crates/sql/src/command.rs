@@ -14,12 +14,13 @@ use crate::continuous::runtime::{self, LiveJob, LiveQuery, ResetMode, ScriptJob,
 use crate::continuous::script::{Script, is_continuous};
 use crate::engine::{QueryJob, Sink};
 use crate::error::Error;
-use crate::output::{ResultFormat, ResultWriter, printable};
+use crate::output::{ResultFormat, ResultWriter};
 use crate::range::Range;
 use crate::supervisor::{self, WorkerLimits};
 use crate::table::{Cell, InputSummary};
 use crate::worker;
 use klamm_base::clock::Clock;
+use klamm_base::text::printable;
 use klamm_base::types::{TimestampMs, datetime};
 use klamm_client::failure::Failure;
 use klamm_command::{Connect, Output, RunCommand, Subcommand, exit_by, signals, size};

@@ -1,5 +1,6 @@
 //! Results as a table for terminals, JSON lines or CSV.
 
+use klamm_base::text::printable;
 use std::io::{self, Write};
 use std::mem;
 
@@ -97,34 +98,20 @@ impl<W: Write> ResultWriter<W> {
 fn csv_field(cell: &Cell) -> String {
     match cell {
         Cell::Null => String::new(),
-        Cell::Text(text) | Cell::Json(text) if is_formula(text) => format!("'{text}"),
-        Cell::Text(_)
-        | Cell::Json(_)
-        | Cell::Boolean(_)
-        | Cell::Integer(_)
-        | Cell::Real(_)
-        | Cell::Decimal(_)
-        | Cell::Blob(_) => cell.to_string(),
+        Cell::Text(text) | Cell::Json(text) => {
+            // Where the list separator is a semicolon, a spreadsheet starts a cell after one, whatever the quotes.
+            let text = text.replace(";=", ";'=");
+            if is_formula(&text) { format!("'{text}") } else { text }
+        }
+        Cell::Boolean(_) | Cell::Integer(_) | Cell::Real(_) | Cell::Decimal(_) | Cell::Blob(_) => {
+            cell.to_string()
+        }
     }
 }
 
 fn is_formula(text: &str) -> bool {
     let is_number = || text.parse::<f64>().is_ok_and(f64::is_finite);
     text.starts_with(['\t', '\r']) || text.trim_start().starts_with(['=', '+', '-', '@']) && !is_number()
-}
-
-/// Escapes what could move a terminal's cursor, change its state or reorder a line.
-pub(crate) fn printable(text: &str) -> String {
-    let mut printable = String::with_capacity(text.len());
-    for character in text.chars() {
-        let is_directional = matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-        if character.is_control() || is_directional {
-            printable.extend(character.escape_default());
-        } else {
-            printable.push(character);
-        }
-    }
-    printable
 }
 
 pub(crate) struct Aligned<W> {

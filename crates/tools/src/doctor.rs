@@ -565,7 +565,7 @@ mod tests {
                  --bootstrap-server b:9092 --election-type unclean --all-topic-partitions`. A partition without another replica \
                  restarts empty once a new node has the id of its broker.",
                 "Partitions are under-replicated: t-1, t-2, t-3, t-4, t-5 and 2 more.\n  \
-                 Start these brokers, or wait until they have caught up: 2.",
+                 These brokers are down, or their disks are full or have failed. Repair or start them: 2.",
             ]
         );
     }

@@ -4,7 +4,7 @@
 //! Partitions are read one after the other, so the same contents always give the same files.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
+use std::fs;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,6 +16,7 @@ use super::options::{Connect, TopicPattern, is_listed, join, json_string, uninte
 use super::seed::warn;
 use klamm_base::clock::Clock;
 use klamm_base::process::local_path;
+use klamm_base::process::private;
 use klamm_base::types::{Offset, TopicPartition, invalid_topic_name};
 use klamm_client::admin::access;
 use klamm_client::admin::configs::{self, ConfigResourceKind};
@@ -94,7 +95,7 @@ impl RunCommand for Dump {
             return Err(Failure::Failed(format!("{directory} is not empty: choose a new directory")));
         }
         let cluster = self.connect.open().await?;
-        fs::create_dir_all(&self.directory)
+        private::create_directory(&self.directory)
             .map_err(|error| Failure::Failed(format!("cannot create {directory}: {error}")))?;
         let file = self.directory.join("seed.yaml");
         let count = dump(&cluster, &self, pattern.as_ref(), &file).await.map_err(|failure| {
@@ -191,7 +192,7 @@ async fn dump(
 
     // The rename leaves no seed.yaml behind a dump that was interrupted.
     let temporary = file.with_extension("tmp");
-    let mut document = File::create_new(&temporary)?;
+    let mut document = private::create_new_file(&temporary)?;
     document.write_all(format!("topics:\n{topics}{}{acls}", dumper.groups_text()).as_bytes())?;
     document.sync_all()?;
     fs::rename(temporary, file)?;

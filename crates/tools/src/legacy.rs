@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::io::Write as _;
 
-use klamm_base::process::shell;
+use klamm_base::process::shell::ShellCommand;
 use klamm_base::process::streams;
 use klamm_client::failure::Failure;
 
@@ -87,9 +87,9 @@ pub(crate) fn reject_zookeeper(tool: &str, arguments: &[OsString]) -> Result<(),
         if matches!(name, "--zookeeper" | "-zookeeper" | "--authorizer-properties") {
             address = Some(value.map(str::to_owned).or_else(|| words.next()).unwrap_or_default());
         } else if ["password=", "jaas.config="].iter().any(|secret| word.contains(secret)) {
-            kept.push("…".to_owned());
+            kept.push("...".to_owned());
         } else {
-            kept.push(shell::word(&word));
+            kept.push(word);
         }
     }
 
@@ -100,11 +100,11 @@ pub(crate) fn reject_zookeeper(tool: &str, arguments: &[OsString]) -> Result<(),
         } else {
             "BROKER"
         };
-        kept.insert(0, format!("--bootstrap-server {host}:9092"));
+        kept.splice(..0, ["--bootstrap-server".to_owned(), format!("{host}:9092")]);
     }
     Err(Failure::Failed(format!(
-        "klamm has no ZooKeeper, like Apache Kafka 4. Name a broker instead:\n  kafka-{tool}.sh {}",
-        kept.join(" ")
+        "klamm has no ZooKeeper, like Apache Kafka 4. Name a broker instead:\n {}",
+        ShellCommand::new("").argument(format!("kafka-{tool}.sh")).arguments(kept)
     )))
 }
 

@@ -3,7 +3,7 @@
 use super::Explanation;
 use crate::text::{self, SENTENCES_BYTES_MAX, sentence, truncated};
 use klamm_base::error::{self, ErrorCode};
-use klamm_base::process::shell::word;
+use klamm_base::process::shell::ShellCommand;
 
 /// Codes that are steps of the protocol: clients continue automatically.
 const ROUTINE: [ErrorCode; 24] = [
@@ -110,14 +110,24 @@ impl Failed<'_> {
             return "The configuration is invalid. The client got the reason, which may quote a secret."
                 .to_owned();
         }
-        // Of the errors of payload validation, only this one of Avro quotes a value.
-        sentence(message.split(", but found the bytes").next().unwrap_or_default())
+        // The reason why one record is invalid has its details after a colon. Even a path may be content, as the key of a map.
+        if let Some((record, reason)) = message.split_once(" of the batch: ")
+            && let Some((summary, _)) = reason.split_once(": ")
+        {
+            return format!(
+                "{record} of the batch: {summary}. The client got the details, which may quote the record."
+            );
+        }
+        sentence(&message)
     }
 
     fn set_config(&self, setting: &str) -> String {
-        let server = word(self.server);
-        let topic = word(&text::name(self.topic.unwrap_or_default()));
-        format!("`klamm configs --bootstrap-server {server} --alter --topic {topic} --add-config {setting}`")
+        let command = ShellCommand::new("klamm configs")
+            .option("--bootstrap-server", self.server)
+            .literal("--alter")
+            .option("--topic", text::name(self.topic.unwrap_or_default()))
+            .option("--add-config", setting);
+        format!("`{command}`")
     }
 
     /// Size of a batch in the message.
@@ -145,11 +155,11 @@ impl Failed<'_> {
                     }
                     _ => "",
                 };
-                let server = word(self.server);
-                let topic = word(&topic);
-                *fix = format!(
-                    "Correct the name, or create the topic: `klamm topics --bootstrap-server {server} --create --topic {topic}`.{why}"
-                );
+                let create = ShellCommand::new("klamm topics")
+                    .option("--bootstrap-server", self.server)
+                    .literal("--create")
+                    .option("--topic", &topic);
+                *fix = format!("Correct the name, or create the topic: `{create}`.{why}");
             }
             ("UNKNOWN_TOPIC_OR_PARTITION", Some(count)) => {
                 *cause = format!(
@@ -388,9 +398,14 @@ mod tests {
 
     #[test]
     fn causes_quote_no_record_and_no_secret() {
-        let start = r#"The value does not match version 2 of subject "t-value": $.card: expected `int`"#;
-        let mismatch = format!("{start}, but found the bytes [41, 11]");
-        assert_eq!(explained("Produce", ErrorCode::InvalidRecord, "t", &mismatch).cause, format!("{start}."));
+        let start = r#"Record 0 of the batch: The value does not match version 2 of subject "t-value""#;
+        for details in
+            ["$.card: expected `int`, but found the bytes [41, 11]", "/ann@example.com: expected an integer"]
+        {
+            let cause =
+                explained("Produce", ErrorCode::InvalidRecord, "t", &format!("{start}: {details}")).cause;
+            assert_eq!(cause, format!("{start}. The client got the details, which may quote the record."));
+        }
         let invalid = "Invalid value hunter2 for configuration sasl.jaas.config";
         assert!(!explained("AlterConfigs", ErrorCode::InvalidConfig, "t", invalid).cause.contains("hunter2"));
     }

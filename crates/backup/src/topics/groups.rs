@@ -13,7 +13,8 @@ use super::live::LiveCluster;
 use super::saved::{GroupId, SavedPartition, SavedTopic};
 use crate::error::{BackupError, Result};
 use klamm_base::error::ErrorCode;
-use klamm_base::process::shell;
+use klamm_base::process::shell::ShellCommand;
+use klamm_base::text::printable;
 use klamm_base::types::{Offset, TopicPartition};
 use klamm_client::failure::{Failure, unless};
 use klamm_client::groups::{self, CommittedPosition, Committer, share};
@@ -105,7 +106,7 @@ impl Positions {
     ) -> Result<()> {
         let mut resumed = Vec::new();
         for (group, positions) in self.0 {
-            let name = &group.name;
+            let name = printable(&group.name);
             let current = if is_new_topic { BTreeMap::new() } else { fetch_offsets(live, &group)? };
 
             let mut commits = Vec::new();
@@ -134,7 +135,7 @@ impl Positions {
             }
 
             if elsewhere.is_empty() {
-                resumed.push(name.to_string());
+                resumed.push(name);
             } else {
                 report.warnings.push(format!(
                     "group {name} was not moved past other records of {topic}, and resumes at {}. In the restored \
@@ -161,7 +162,7 @@ impl Positions {
             positions.retain(|position| partitions.contains(&position.commit.partition.partition));
             report.warnings.push(format!(
                 "group {} lacks its saved position in {} partition(s) of {topic}. {}",
-                group.name,
+                printable(&group.name),
                 positions.len(),
                 advise_reset(&group, &positions)
             ));
@@ -197,7 +198,7 @@ pub(super) fn missing_positions(
 
 /// Returns the warning for a group whose position cannot be committed now, or the error for any other failure.
 fn warn_of_refusal(group: &GroupId, failure: &Failure, positions: &[TranslatedPosition]) -> Result<String> {
-    let name = &group.name;
+    let name = printable(&group.name);
     if is_in_use(failure) {
         let advice = advise_reset(group, positions);
         return Ok(format!("group {name} is in use, so its position was not restored. {advice}"));
@@ -226,12 +227,15 @@ fn advise_reset(group: &GroupId, positions: &[TranslatedPosition]) -> String {
     for TranslatedPosition { commit, .. } in positions {
         lines.push(format!("{},{},{}", commit.partition.topic, commit.partition.partition, commit.offset));
     }
-    let tool = if group.is_share_group { "share-groups" } else { "consumer-groups" };
+    let command = ShellCommand::new(r"printf '%s\n'")
+        .arguments(&lines)
+        .literal(if group.is_share_group { "| klamm share-groups" } else { "| klamm consumer-groups" })
+        .literal("--reset-offsets")
+        .option("--group", &group.name)
+        .literal("--from-file /dev/stdin --execute");
     format!(
         "To resume where it was at the backup, stop its consumers, and run this with the options that connect to your \
-         cluster:\n  printf '%s\\n' {} | klamm {tool} --reset-offsets --group={} --from-file /dev/stdin --execute",
-        join(&lines, " "),
-        shell::word(&group.name)
+         cluster:\n  {command}"
     )
 }
 
@@ -276,7 +280,7 @@ pub(super) fn reset_stale_offsets(
             Err(failure) if is_denied(&failure) => report.warnings.push(format!(
                 "group {} has an offset of the deleted topic, and would skip records of {topic}. You may not change \
                  it, so have its owner reset it to {}.",
-                group.name,
+                printable(&group.name),
                 show(&resets)
             )),
             Err(failure) if !is_in_use(&failure) && !has_other_type(&failure) => return Err(group_failed(group, &failure)),
@@ -292,7 +296,7 @@ fn is_denied(failure: &Failure) -> bool {
 }
 
 fn group_failed(group: &GroupId, failure: &Failure) -> BackupError {
-    BackupError::Failed(format!("group {}: {failure}", group.name))
+    BackupError::Failed(format!("group {}: {failure}", printable(&group.name)))
 }
 
 /// A commit creates a missing group, so this error means that the id is that of a share group, or the reverse.
@@ -319,7 +323,7 @@ pub(super) fn active(live: &LiveCluster<'_>, topic: &str, saved: &SavedTopic) ->
         if saved_names.contains(name)
             || live.retry(async || subscribes(live, name, protocol_type, topic).await)?
         {
-            active.push(name.to_owned());
+            active.push(printable(name));
         }
     }
     Ok(active)

@@ -243,7 +243,11 @@ pub(super) fn about(topic: &str) -> impl Fn(Failure) -> BackupError {
     move |failure| {
         let message = failure.to_string();
         let is_unknown = message.contains("Unknown topic config name") && message.contains(RESTORE_SOURCE);
-        let hint = if is_unknown { ". Upgrade all nodes to this release of klamm first" } else { "" };
+        let hint = if is_unknown {
+            ". Topics are restored only into klamm, with this release on all nodes"
+        } else {
+            ""
+        };
         BackupError::Failed(format!("topic {topic}: {message}{hint}"))
     }
 }

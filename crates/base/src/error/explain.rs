@@ -99,11 +99,12 @@ pub fn background_error(log: &Path) -> Option<String> {
 
 /// Advice for partitions whose eligible replicas do not return, without a full stop. `broker` is an address.
 pub fn unclean_election(broker: &str) -> String {
+    let command = crate::process::shell::ShellCommand::new("klamm leader-election")
+        .option("--bootstrap-server", broker)
+        .literal("--election-type unclean --all-topic-partitions");
     format!(
-        "If those are gone for good, elect the longest remaining logs, which may lose acknowledged records: `klamm \
-         leader-election --bootstrap-server {} --election-type unclean --all-topic-partitions`. A partition without \
-         another replica restarts empty once a new node has the id of its broker",
-        crate::process::shell::word(broker)
+        "If those are gone for good, elect the longest remaining logs, which may lose acknowledged records: `{command}`. A \
+         partition without another replica restarts empty once a new node has the id of its broker"
     )
 }
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::meta_properties::{FILE, store_path};
-use crate::process::shell;
+use crate::process::shell::ShellCommand;
 use crate::{directory, platform};
 
 /// The file or directory that keeps klamm from using a path.
@@ -56,21 +56,26 @@ pub(super) fn advice(path: &Path, data_dir: Option<&Path>) -> String {
 
 /// `owner` is that of the obstacle.
 fn remedy(data_dir: &str, state: DirectoryState, owner: u32, user: u32) -> String {
-    let data_dir = shell::word(data_dir);
+    let set_mode = |start| ShellCommand::new(start).argument(data_dir);
+    let set_owner = |start| ShellCommand::new(start).argument(user).argument(data_dir);
     match state {
         DirectoryState::Unreachable => "choose a directory that this user can reach".to_owned(),
         DirectoryState::Missing => {
             format!(
-                "choose another directory, or create this one: `sudo install -d -m 700 -o {user} {data_dir}`"
+                "choose another directory, or create this one: `{}`",
+                set_owner("sudo install -d -m 700 -o")
             )
         }
-        DirectoryState::New if owner == user => format!("correct the mode: `chmod u+rwx {data_dir}`"),
-        DirectoryState::Used if owner == user => format!("correct the mode: `chmod -R u+rwX {data_dir}`"),
+        DirectoryState::New if owner == user => format!("correct the mode: `{}`", set_mode("chmod u+rwx")),
+        DirectoryState::Used if owner == user => {
+            format!("correct the mode: `{}`", set_mode("chmod -R u+rwX"))
+        }
         DirectoryState::New => {
-            format!("choose another directory, or take this one: `sudo chown {user} {data_dir}`")
+            format!("choose another directory, or take this one: `{}`", set_owner("sudo chown"))
         }
         DirectoryState::Used => format!(
-            "run klamm as the owner or, if the directory is only klamm's, take it: `sudo chown -R {user} {data_dir}`"
+            "run klamm as the owner or, if the directory is only klamm's, take it: `{}`",
+            set_owner("sudo chown -R")
         ),
     }
 }

@@ -23,6 +23,11 @@ pub fn create_file(path: &Path) -> io::Result<File> {
     platform::file_options(FILE_MODE).write(true).create(true).truncate(true).open(path)
 }
 
+/// Creates a private file that must not exist.
+pub fn create_new_file(path: &Path) -> io::Result<File> {
+    platform::file_options(FILE_MODE).write(true).create_new(true).open(path)
+}
+
 /// Replaces a file by a private one, atomically and durably. Callers must not write one path concurrently.
 pub fn replace_file(path: &Path, contents: &[u8]) -> io::Result<()> {
     replace_file_with_mode(path, contents, FILE_MODE)

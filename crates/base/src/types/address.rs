@@ -5,6 +5,7 @@ use std::fmt;
 use uuid::Uuid;
 
 use super::{kafka_id, parse_kafka_id};
+use crate::text::RedactedUrl;
 
 /// Formats an address, with brackets around an IPv6 address.
 pub fn host_port(host: &str, port: u16) -> String {
@@ -13,7 +14,7 @@ pub fn host_port(host: &str, port: u16) -> String {
 
 /// Parses `host:port`. The host may be empty, a name, or an address with or without brackets.
 pub fn parse_host_port(text: &str) -> Result<(String, u16), String> {
-    let problem = || format!("invalid address \"{text}\": expected HOST:PORT");
+    let problem = || format!("invalid address \"{}\": expected HOST:PORT", RedactedUrl(text));
     let (host, port) = text.trim().rsplit_once(':').ok_or_else(problem)?;
     let port = port.parse::<u16>().map_err(|_| problem())?;
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);

@@ -1,12 +1,12 @@
 //! Settings and commands with which a client connects.
 
+use klamm_base::process::shell::ShellCommand;
 use maud::{Html, html};
 use serde::Serialize;
 
 use crate::session::ClientListenerInfo;
 use crate::ui::{card, snippet};
 use crate::visit::Visit;
-use klamm_base::process::shell::word;
 
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct ClientEndpoint {
@@ -76,22 +76,23 @@ impl ClientEndpoint {
 
     /// A command that produces one record.
     pub(super) fn produce_command(&self, topic: &str) -> String {
-        let server = word(&self.bootstrap_server);
-        let options: String = self
-            .security(true)
-            .into_iter()
-            .map(|(name, value)| format!(" --command-property {}", word(&format!("{name}={value}"))))
-            .collect();
-        format!(
-            "echo hello | klamm console-producer --bootstrap-server {server} --topic {}{options}",
-            word(topic)
-        )
+        let command = ShellCommand::new("echo hello | klamm console-producer")
+            .option("--bootstrap-server", &self.bootstrap_server)
+            .option("--topic", topic);
+        let properties = self.security(true).into_iter();
+        properties
+            .fold(command, |command, (name, value)| {
+                command.option("--command-property", format!("{name}={value}"))
+            })
+            .to_string()
     }
 
     /// kcat with the options that connect it.
-    pub(super) fn kcat(&self) -> String {
-        let options = self.security(false).into_iter().map(|(name, value)| format!(" -X {name}={value}"));
-        format!("kcat -b {}{}", word(&self.bootstrap_server), options.collect::<String>())
+    pub(super) fn kcat(&self) -> ShellCommand {
+        let command = ShellCommand::new("kcat").option("-b", &self.bootstrap_server);
+        self.security(false)
+            .into_iter()
+            .fold(command, |command, (name, value)| command.option("-X", format!("{name}={value}")))
     }
 
     fn snippets(&self) -> [(&'static str, String); 4] {
@@ -161,7 +162,7 @@ mod tests {
             sasl_mechanisms: vec!["OAUTHBEARER", "PLAIN"],
         };
         let kcat = "kcat -b 'a$(b):1' -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=USER -X sasl.password=PASSWORD";
-        assert_eq!(endpoint.kcat(), kcat);
+        assert_eq!(endpoint.kcat().to_string(), kcat);
         assert!(
             endpoint
                 .produce_command("t")

@@ -42,7 +42,7 @@ impl ValueSyntax {
         // `object_store` reports a file that it cannot read.
         let has_content = |kind: Self| fs::read_to_string(value).ok().is_none_or(|text| kind.accepts(&text));
         match self {
-            Self::Endpoint => Self::Url.accepts(value) && !value.contains(['?', '#']),
+            Self::Endpoint => Self::Url.accepts(value) && !value.contains(['?', '#', '@']),
             // Both parsers see it, and each accepts texts that the other refuses.
             Self::Url => {
                 let is_uri = |text: &str| {
@@ -65,7 +65,9 @@ impl ValueSyntax {
 
     fn expected(self) -> &'static str {
         match self {
-            Self::Endpoint => "https://HOST[:PORT] or http://HOST[:PORT], without quotes, spaces or a query",
+            Self::Endpoint => {
+                "https://HOST[:PORT] or http://HOST[:PORT], without quotes, spaces, credentials or a query"
+            }
             Self::Url => "a URL that starts with https:// or http://, without quotes or spaces",
             Self::Path => "a path that starts with /, without quotes or spaces",
             Self::Host => "HOST[:PORT], without quotes or spaces",

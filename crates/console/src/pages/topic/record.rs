@@ -16,7 +16,6 @@ use crate::ui;
 use crate::ui::format::{count, size, time};
 use crate::ui::layout::NavSection;
 use crate::visit::Visit;
-use klamm_base::process::shell::word;
 use klamm_client::partition::invalid;
 use klamm_client::reader::TransactionOutcome;
 use klamm_protocol::batch::{BatchView, RecordView, add_sequence};
@@ -177,10 +176,13 @@ fn render(
         @if let Some(endpoint) = connect::endpoints(visit).first() {
             (ui::card("Read it with kcat", &html! {
                 div.body {
-                    (ui::snippet("the command", &format!(
-                        "{} -C -t {} -p {partition} -o {} -c 1 -X isolation.level=read_uncommitted",
-                        endpoint.kcat(), word(&topic.name), row.offset
-                    )))
+                    (ui::snippet("the command", &endpoint.kcat()
+                        .literal("-C")
+                        .option("-t", &topic.name)
+                        .option("-p", partition)
+                        .option("-o", row.offset)
+                        .literal("-c 1 -X isolation.level=read_uncommitted")
+                        .to_string()))
                 }
             }))
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use klamm_base::process::shell::ShellCommand;
 use klamm_base::types::TimestampMs;
 use klamm_client::admin::configs::{self, ConfigResourceKind};
 use klamm_client::cluster::Cluster;
@@ -76,5 +77,8 @@ impl TopicSettings {
 
 /// The command that changes a setting.
 pub fn alter_command(topic: &str, key: &str, value: impl std::fmt::Display) -> String {
-    format!("klamm configs --alter --topic {topic} --add-config {key}={value}")
+    ShellCommand::new("klamm configs --alter")
+        .option("--topic", topic)
+        .option("--add-config", format!("{key}={value}"))
+        .to_string()
 }

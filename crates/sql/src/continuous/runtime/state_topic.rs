@@ -156,9 +156,9 @@ pub async fn check_policy(cluster: &Cluster, topic: &str) -> Result<(), Halt> {
     match values.get("cleanup.policy").map(|policy| policy.trim()) {
         Some("compact") => Ok(()),
         policy => Err(Halt::failed(format!(
-            "the state topic {topic} has cleanup.policy={}, so retention would delete state: run klamm configs \
-             --alter --topic {topic} --add-config cleanup.policy=compact",
-            policy.unwrap_or_default()
+            "the state topic {topic} has cleanup.policy={}, so retention would delete state: run {}",
+            policy.unwrap_or_default(),
+            super::settings::alter_command(topic, "cleanup.policy", "compact")
         ))),
     }
 }

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use tokio::time::{sleep, timeout};
 
-use crate::output::printable;
 use klamm_base::text::counted;
+use klamm_base::text::printable;
 
 /// A shorter wait is not worth a line.
 pub const REPORT_DELAY: Duration = Duration::from_secs(3);
