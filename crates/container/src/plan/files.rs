@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use super::listeners::{ADVERTISED, LISTENERS, MAP};
-use super::setup::{ConfigKeySource, Setup, items};
+use super::listeners::{ADVERTISED, LISTENERS};
+use super::setup::{ConfigKeySource, Setup};
 use super::{ContainerHost, Mount, Values, templates};
-use klamm_config::ConfigError;
+use klamm_config::{ConfigError, unused};
 
 const APACHE_MOUNTED: &str = "/mnt/shared/config";
 const BITNAMI_MOUNTED: &str = "/bitnami/kafka/config";
@@ -135,14 +135,16 @@ fn read_mounted_file(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
         read_internal_file(setup)?;
         return check_sample_file(setup);
     };
-    setup.warn_unused(others, &format!("{path} is read instead"));
-
     let keys = setup.host.properties(path)?;
     if path == BITNAMI_FILE && *path != bitnami_file && is_generated(setup.host, path) {
         check_conflicts(setup, path, &keys)?;
     }
     setup.file = keys;
     setup.set_variable("KLAMM_CONFIG", path);
+    for other in others {
+        let keys = setup.host.properties(other)?;
+        report_unread(setup, other, keys, &format!("move its keys to {path}"))?;
+    }
 
     if *path == bitnami_file {
         // The image reads no variables then, so they must not weaken the file.
@@ -173,7 +175,7 @@ fn read_internal_file(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
             continue;
         }
         if path == APACHE_DEFAULT_FILE && (is_configured || !setup.file.is_empty()) {
-            setup.warn_unused(&[path], "there is another configuration");
+            report_unread(setup, path, keys, "move its keys to the other configuration")?;
             continue;
         }
         check_conflicts(setup, path, &keys)?;
@@ -207,28 +209,16 @@ fn check_conflicts(setup: &mut Setup<'_>, path: &str, keys: &Values) -> Result<(
 }
 
 fn is_for_security((key, value): (&String, &String)) -> bool {
-    ["ssl.", "sasl.", "authorizer."].iter().chain(&GRANTS).any(|part| key.contains(part))
-        || key.contains("listener") && ["SSL:/", "SASL_PLAINTEXT:/"].iter().any(|part| value.contains(part))
-        || key == MAP
-            && items(value).any(|item| {
-                item.split_once(':')
-                    .is_some_and(|(name, protocol)| name != protocol && protocol != "PLAINTEXT")
-            })
+    unused::is_for_security(key, value)
 }
 
 /// Reports a changed sample file. Only wurstmeister's image reads it unasked, and that one needs ZooKeeper.
 fn check_sample_file(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
     let path = "/opt/kafka/config/server.properties";
     let original = "/etc/kafka/kraft/server.properties";
-    let Ok(keys) = setup.host.properties(path) else { return Ok(()) };
-    if !setup.host.properties(original).is_ok_and(|original| original != keys) {
+    let (Ok(mut keys), Ok(original)) = (setup.host.properties(path), setup.host.properties(original)) else {
         return Ok(());
-    }
-
-    let text = format!("{path} is not read: set KLAMM_CONFIG to it, or remove it");
-    if setup.key("zookeeper.connect").is_some() && keys.iter().any(is_for_security) {
-        return Err(ConfigError(text));
-    }
-    setup.warnings.push(text);
-    Ok(())
+    };
+    keys.retain(|key, value| original.get(key) != Some(value));
+    report_unread(setup, path, keys, "set KLAMM_CONFIG to it, or remove it")
 }

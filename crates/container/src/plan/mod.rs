@@ -26,7 +26,9 @@ use crate::Handover;
 pub(crate) use dialects::{CUSTOM_SCRIPT, custom_script_line, program, script_for_options, script_variables};
 use klamm_config::ConfigError;
 pub(crate) use neighbours::{Card, ZooKeeper};
-pub(crate) use redpanda::{PropertyTranslation, SETTINGS_FILE, translate_property};
+pub(crate) use redpanda::{
+    PropertyTranslation, SETTINGS_FILE, kafka_value, redpanda_value, translate_property,
+};
 use setup::Setup;
 pub(crate) use templates::{bound_listeners, render};
 pub use volumes::is_image;

@@ -1,4 +1,4 @@
-//! Chooses the data directory, and reports volumes that stay unused.
+//! Chooses the data directory, and refuses to leave its volume unused.
 
 use std::path::Path;
 
@@ -14,6 +14,7 @@ const DEFAULT: &str = "/var/lib/kafka/data";
 const OWN: &str = "/var/lib/kafka/klamm";
 /// With a volume at [`HOME`], the engine still mounts an anonymous one at [`DEFAULT`].
 const IN_HOME: &str = "/var/lib/kafka/klamm-data";
+const IN_TMP: &str = "/tmp/kafka-logs";
 const WURSTMEISTER: &str = "/kafka";
 
 /// Data directories of the images, in the order of preference.
@@ -25,7 +26,7 @@ const DIRECTORIES: [&str; 6] = [
     "/var/lib/redpanda/data",
     // confluent-local, and apache/kafka without variables and with them.
     "/tmp/kraft-combined-logs",
-    "/tmp/kafka-logs",
+    IN_TMP,
 ];
 
 /// Mounts that are not meant for data, and directories that have only such mounts.
@@ -68,6 +69,13 @@ impl Mounts {
     fn holding(&self, directory: &str) -> Option<&Mount> {
         let above = self.0.iter().filter(|mount| Path::new(directory).starts_with(&mount.point));
         above.max_by_key(|mount| mount.point.len()).filter(|mount| is_volume(mount))
+    }
+
+    /// True for a volume at `/tmp`, which has Kafka's default directories. It is the last choice, as it may be for other files.
+    fn has_lasting_tmp(&self) -> bool {
+        self.0.iter().any(|mount| {
+            mount.point == "/tmp" && !mount.is_in_memory && !mount.is_anonymous && !mount.is_read_only
+        })
     }
 }
 
@@ -128,23 +136,18 @@ pub(super) fn apply(setup: &mut Setup<'_>) -> Result<(), ConfigError> {
         )));
     }
 
-    warn_of_unused_volumes(setup, &mounts, &candidates, &directory);
-    Ok(())
+    check_unused_volumes(setup, &mounts, &candidates, &directory)
 }
 
-/// Warns of volumes that seem to be meant for the data, which is in `directory` instead.
-fn warn_of_unused_volumes(setup: &mut Setup<'_>, mounts: &Mounts, candidates: &[String], directory: &str) {
+/// Refuses a volume that seems to be meant for the data, which is in `directory` instead.
+fn check_unused_volumes(
+    setup: &mut Setup<'_>,
+    mounts: &Mounts,
+    candidates: &[String],
+    directory: &str,
+) -> Result<(), ConfigError> {
     let host = setup.host;
     let used = mounts.holding(directory).map(|mount| mount.point.as_str());
-
-    // Kafka's default directories are in `/tmp`, but such a volume is just as often shared with other containers.
-    let is_lasting = |mount: &Mount| mount.point == "/tmp" && !mount.is_in_memory && !mount.is_anonymous;
-    if used.is_none() && !directory.starts_with("/tmp/") && mounts.0.iter().any(is_lasting) {
-        setup.warnings.push(format!(
-            "the volume at /tmp is not used: the data is in {directory}, and a new container will not have it. To use \
-             the volume, set KLAMM_DATA_DIR=/tmp/kafka-logs"
-        ));
-    }
 
     for mount in mounts.0.iter().filter(|mount| is_volume(mount) && Some(mount.point.as_str()) != used) {
         let holds =
@@ -165,17 +168,26 @@ fn warn_of_unused_volumes(setup: &mut Setup<'_>, mounts: &Mounts, candidates: &[
         }
 
         let point = &mount.point;
-        let lost = if used.is_some() { "" } else { ", and a new container will not have it" };
         let import = if content(host, meant) == DirectoryContent::Kafka {
             " and KLAMM_IMPORT=true for Apache Kafka's data there"
         } else {
             ""
         };
-        setup.warnings.push(format!(
-            "the volume at {point} is not used: the data is in {directory}{lost}. To use the volume, set \
-             KLAMM_DATA_DIR={meant}{import}"
-        ));
+        let fix = format!("To use the volume, set KLAMM_DATA_DIR={meant}{import}");
+        if used.is_none() {
+            return Err(ConfigError(format!(
+                "the volume at {point} would not be used: a new container would not have the data in {directory}. {fix}. \
+                 If it is for something else, mount another one at {directory}, or add --ephemeral"
+            )));
+        }
+        // An empty start beside a volume with data hides that data.
+        let problem = format!("the volume at {point} is not used: the data is in {directory}. {fix}");
+        if content(host, directory) == DirectoryContent::None && setup.variable("KLAMM_IMPORT").is_none() {
+            return Err(ConfigError(format!("{problem}. To start without its data, remove the volume")));
+        }
+        setup.warnings.push(problem);
     }
+    Ok(())
 }
 
 /// Directory that the user names.
@@ -231,6 +243,7 @@ fn choose(setup: &mut Setup<'_>, candidates: &[String], mounts: &Mounts) -> Stri
     let directory = with(DirectoryContent::Klamm)
         .or_else(|| with(DirectoryContent::Kafka))
         .or_else(mounted)
+        .or_else(|| mounts.has_lasting_tmp().then_some(IN_TMP))
         .unwrap_or(DEFAULT);
     if preferred.is_some_and(|preferred| preferred != directory) {
         setup.warn_unused(

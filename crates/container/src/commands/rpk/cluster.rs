@@ -8,8 +8,9 @@ use serde_json::Value;
 use super::connection::{RpkConnection, TIMEOUT};
 use super::{block_on, pair, print_table, topic};
 use crate::commands::{http, until_output_closes};
-use crate::plan::{PropertyTranslation, translate_property};
+use crate::plan::{PropertyTranslation, kafka_value, redpanda_value, translate_property};
 use crate::status;
+use klamm_base::process::shell::ShellCommand;
 use klamm_base::process::streams;
 use klamm_client::admin::configs::{self, ConfigResourceKind};
 use klamm_client::failure::Failure;
@@ -65,7 +66,7 @@ impl RpkClusterCommand {
                     return Err(Failure::Failed(format!("klamm has no property {name}")));
                 };
                 let (value, _) = block_on(current(&connection.or_bootstrap_user(), key))?;
-                Ok(writeln!(streams::stdout(), "{value}")?)
+                Ok(writeln!(streams::stdout(), "{}", redpanda_value(&name, value))?)
             }
             Self::Config(RpkConfigCommand::Set { name, value, .. }) => {
                 let (name, value) = value
@@ -166,7 +167,8 @@ async fn current(connection: &RpkConnection, key: &str) -> Result<(String, bool)
 fn set(connection: &RpkConnection, name: &str, value: &str) -> Result<(), Failure> {
     let at_startup = || {
         Failure::Failed(format!(
-            "klamm reads {name} only at startup: add --set redpanda.{name}={value} to redpanda start"
+            "klamm reads {name} only at startup: use {}",
+            ShellCommand::new("redpanda start").option("--set", format!("redpanda.{name}={value}"))
         ))
     };
     match translate_property(name, value) {
@@ -175,10 +177,12 @@ fn set(connection: &RpkConnection, name: &str, value: &str) -> Result<(), Failur
         }
         PropertyTranslation::Security => Err(at_startup()),
         PropertyTranslation::Key(key) => match block_on(current(connection, key))? {
-            (current, _) if current == value => Ok(writeln!(streams::stdout(), "{name} is already {value}")?),
+            (current, _) if current == kafka_value(name, value) => {
+                Ok(writeln!(streams::stdout(), "{name} is already {value}")?)
+            }
             (_, true) => Err(at_startup()),
             (_, false) => {
-                let config = format!("{key}=[{value}]");
+                let config = format!("{key}=[{}]", kafka_value(name, value));
                 connection.tool("configs", &["--alter", "--broker-defaults", "--add-config", &config])
             }
         },

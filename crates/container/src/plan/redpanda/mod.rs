@@ -14,7 +14,7 @@ use crate::status;
 use klamm_config::ConfigError;
 use klamm_config::listener::{host_port, parse_host_port};
 use properties::Properties;
-pub(crate) use properties::{PropertyTranslation, translate_property};
+pub(crate) use properties::{PropertyTranslation, kafka_value, redpanda_value, translate_property};
 
 const CONFIG_FILE: &str = "/etc/redpanda/redpanda.yaml";
 /// Cluster properties for the first start.
@@ -79,13 +79,17 @@ pub(super) fn apply(setup: &mut Setup<'_>, words: &[String]) -> Result<status::S
         let translation =
             if own.is_some() { translate_property(name, &value) } else { PropertyTranslation::Idle };
         match translation {
-            PropertyTranslation::Key(key) => setup.fill(key, &value, name),
+            PropertyTranslation::Key(key) => setup.fill(key, &kafka_value(name, &value), name),
             PropertyTranslation::Security => return Err(unsupported_security(name)),
             PropertyTranslation::Idle if idle.iter().any(|other| other == name) => {}
             PropertyTranslation::Idle => idle.push(name.to_owned()),
         }
     }
     setup.warn_unused(&idle, "klamm has no such setting");
+    // Retention deletes whole segments, so Redpanda's limits rely on its smaller ones.
+    if setup.key("log.segment.bytes").is_none() {
+        setup.set("log.segment.bytes", "134217728");
+    }
 
     let address =
         admin.map_or(("0.0.0.0".to_owned(), status::PORT), |endpoint| (endpoint.host, endpoint.port));

@@ -5,8 +5,11 @@ use saphyr::{LoadableYamlNode as _, Scalar, Yaml};
 use crate::plan::Values;
 use klamm_config::ConfigError;
 
-/// Properties that have a Kafka key with the same meaning and unit.
-const KEYS: [(&str, &str); 19] = [
+/// The only property whose key has another unit.
+const OFFSET_RETENTION: &str = "group_offset_retention_sec";
+
+/// Properties that have a Kafka key with the same meaning.
+const KEYS: [(&str, &str); 28] = [
     ("node_id", "node.id"),
     ("rack", "broker.rack"),
     ("auto_create_topics_enabled", "auto.create.topics.enable"),
@@ -19,6 +22,15 @@ const KEYS: [(&str, &str); 19] = [
     ("log_retention_ms", "log.retention.ms"),
     ("delete_retention_ms", "log.retention.ms"),
     ("retention_bytes", "log.retention.bytes"),
+    ("log_segment_size", "log.segment.bytes"),
+    ("log_segment_ms", "log.roll.ms"),
+    ("tombstone_retention_ms", "log.cleaner.delete.retention.ms"),
+    ("min_compaction_lag_ms", "log.cleaner.min.compaction.lag.ms"),
+    ("max_compaction_lag_ms", "log.cleaner.max.compaction.lag.ms"),
+    ("min_cleanable_dirty_ratio", "log.cleaner.min.cleanable.ratio"),
+    ("log_compaction_interval_ms", "log.cleaner.backoff.ms"),
+    ("transactional_id_expiration_ms", "transactional.id.expiration.ms"),
+    (OFFSET_RETENTION, "offsets.retention.minutes"),
     ("log_cleanup_policy", "log.cleanup.policy"),
     ("log_message_timestamp_type", "log.message.timestamp.type"),
     ("group_initial_rebalance_delay", "group.initial.rebalance.delay.ms"),
@@ -41,6 +53,28 @@ pub(crate) enum PropertyTranslation {
     /// It asks for protection, so it must not be ignored.
     Security,
     Idle,
+}
+
+/// Value of a property for its Kafka key. Redpanda's `null` turns a limit off.
+pub(crate) fn kafka_value(name: &str, value: &str) -> String {
+    match (name, value) {
+        (OFFSET_RETENTION, "null") => i32::MAX.to_string(),
+        (OFFSET_RETENTION, _) => {
+            value.parse::<u64>().map_or_else(|_| value.to_owned(), |seconds| seconds.div_ceil(60).to_string())
+        }
+        // Half of the range, so that it can be added to a timestamp.
+        ("log_segment_ms" | "tombstone_retention_ms", "null") => (i64::MAX / 2).to_string(),
+        ("log_retention_ms" | "delete_retention_ms" | "retention_bytes", "null") => "-1".to_owned(),
+        _ => value.to_owned(),
+    }
+}
+
+/// Value of a Kafka key in the unit of its property.
+pub(crate) fn redpanda_value(name: &str, value: String) -> String {
+    match value.parse::<u64>() {
+        Ok(minutes) if name == OFFSET_RETENTION => minutes.saturating_mul(60).to_string(),
+        Ok(_) | Err(_) => value,
+    }
 }
 
 pub(crate) fn translate_property(name: &str, value: &str) -> PropertyTranslation {
