@@ -71,6 +71,9 @@ setup: rocksdb ## Prepare the clone for plain cargo and for editors: install bui
 quick: test-build ## Unit and protocol tests with cargo alone, also on macOS
 	$(CARGO_TEST) --lib --bins --examples $(PROTOCOL_TESTS)
 
+# The nodes of tests record their membership there, and not in the developer's home.
+test test-only lifetime torture: export XDG_STATE_HOME := $(CURDIR)/target/state
+
 .PHONY: test
 test: setup-core setup ## Unit, protocol, simulation, storage and cluster tests, with kcat and confluent-kafka-python; installs what they need
 	@$(call restore_dependencies,debug)

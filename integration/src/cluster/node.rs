@@ -267,6 +267,7 @@ impl Node {
             Kind::Klamm => {
                 let program = self.binary.clone().unwrap_or_else(binary);
                 let mut command = command_in(self.namespace.as_ref(), &program);
+                command.env("XDG_STATE_HOME", self.directory.join("state"));
                 command.arg("--config").arg(self.properties());
                 if self.as_printed {
                     command.args(["--listen", &format!(":{}", self.port), "--data-dir"]).arg(self.data());

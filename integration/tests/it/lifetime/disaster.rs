@@ -160,8 +160,10 @@ impl Life {
         cluster.launch(voters[0]);
         for id in &voters[1..] {
             cluster.until("the restored node to listen", |_| TcpStream::connect(&first).ok());
+            cluster.node_mut(*id).options.push("--override=klamm.cluster.auto.create=true".to_owned());
             cluster.launch(*id);
         }
+        self.set_options(cluster);
         let release = "configs --alter --broker-defaults --delete-config klamm.retention.hold.topics";
         insist(release, &self.bootstrap(cluster));
         self.settle(cluster);

@@ -18,6 +18,7 @@ use super::setup::MIN_ISR;
 
 /// Topic with one partition on every broker, whose space the operator frees.
 const FILLER: &str = "topic-filler";
+const COMPACTION_LAG: &str = "min.compaction.lag.ms";
 const RECORD_BYTES: usize = 900_000;
 /// Space that a remedy frees beyond the reserve. Writes resume at an eighth of the reserve, and the load needs some too.
 const SURPLUS_BYTES: u64 = 36 << 20;
@@ -33,10 +34,11 @@ pub enum Remedy {
     RetentionTime,
     RetentionSize,
     LocalRetention,
+    Compaction,
 }
 
 /// Retention by time is the most frequent one, as it is the runbook's example.
-pub const REMEDIES: [Remedy; 7] = [
+pub const REMEDIES: [Remedy; 8] = [
     Remedy::TopicDeletion,
     Remedy::RecordDeletion,
     Remedy::RetentionTime,
@@ -44,6 +46,7 @@ pub const REMEDIES: [Remedy; 7] = [
     Remedy::RetentionTime,
     Remedy::RetentionSize,
     Remedy::LocalRetention,
+    Remedy::Compaction,
 ];
 
 fn is_full(cluster: &Cluster, id: i32) -> bool {
@@ -78,7 +81,9 @@ impl Life {
     pub fn fill_disks(&mut self, cluster: &mut Cluster, id: i32) {
         // Records do not expire on a node whose clock is hours behind.
         let remedies = REMEDIES.into_iter().filter(|remedy| match remedy {
-            Remedy::TopicDeletion | Remedy::RecordDeletion | Remedy::RetentionSize => true,
+            Remedy::TopicDeletion | Remedy::RecordDeletion | Remedy::RetentionSize | Remedy::Compaction => {
+                true
+            }
             Remedy::RetentionTime => !self.setup.clock_jumps,
             Remedy::LocalRetention => !self.setup.clock_jumps && self.setup.tiering,
         });
@@ -87,9 +92,9 @@ impl Life {
         victims = self.random.shuffled(victims);
         let is_leader_last = !self.random.one_in(4);
 
-        // Below half of the reserve, coordinators cannot write either.
+        // Below half of the reserve, coordinators and the cleaner cannot write either.
         let reserve = cluster.disk_bytes(id) / 20;
-        let limit = if self.random.one_in(4) { reserve / 2 } else { reserve };
+        let limit = if self.random.one_in(4) && remedy != Remedy::Compaction { reserve / 2 } else { reserve };
         let free_bytes = limit - SHORTFALL_BYTES;
 
         self.create_filler(cluster, remedy);
@@ -144,17 +149,20 @@ impl Life {
         if remedy == Remedy::LocalRetention {
             config.push(("remote.storage.enable", "true"));
         }
+        let mut topic = Topic { partitions: vec![Records::default()], replicas, ..Topic::default() };
+        if remedy == Remedy::Compaction {
+            config.extend([("cleanup.policy", "compact"), (COMPACTION_LAG, "604800000")]);
+            topic.config.insert("cleanup.policy", "compact".to_owned());
+        }
         cluster.routes().create_topic(FILLER, 1, i16::try_from(replicas).expect("few brokers"), &config);
-
-        let topic = Topic { partitions: vec![Records::default()], replicas, ..Topic::default() };
         self.model.topics.insert(FILLER.to_owned(), topic);
     }
 
     /// Writes at least this much to all replicas. Returns the offset after it.
     fn write_filler(&mut self, cluster: &mut Cluster, bytes: u64) -> i64 {
         let records = &mut self.filler().partitions[0];
-        for key in 0..bytes.div_ceil(RECORD_BYTES as u64) {
-            records.pending.push((key, Some(1)));
+        for _ in 0..bytes.div_ceil(RECORD_BYTES as u64) {
+            records.pending.push((0, Some(1)));
             let request = request(FILLER, 0, batch(&records.pending, RECORD_BYTES, None));
             let offset = within(cluster, "a large write", |cluster| {
                 let leader = cluster.routes().leader(FILLER, 0);
@@ -206,6 +214,12 @@ impl Life {
             }
             Remedy::RetentionTime => self.limit_filler(cluster, RETENTION, SHORT_RETENTION),
             Remedy::RetentionSize => self.limit_filler(cluster, "retention.bytes", "1000000"),
+            Remedy::Compaction => {
+                insist(
+                    &format!("configs --alter --topic {FILLER} --add-config {COMPACTION_LAG}=0"),
+                    &self.bootstrap(cluster),
+                );
+            }
             Remedy::LocalRetention => {
                 // The model keeps every record, as the bucket must have them.
                 let line = format!("configs --alter --topic {FILLER} --add-config local.retention.ms=1000");

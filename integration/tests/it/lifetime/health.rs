@@ -44,6 +44,14 @@ fn check_partitions(cluster: &Cluster, id: i32, brokers: usize) -> Checked {
     Ok(())
 }
 
+/// True if a node with this fault cannot reach the active controller that the witness knows.
+fn is_cut_off(cluster: &Cluster, fault: Fault, witness: i32) -> bool {
+    if let Fault::OneWay(peer) | Fault::TwoWay(peer) = fault {
+        return cluster.routes_to([witness]).quorum_leader().is_none_or(|leader| leader == peer);
+    }
+    fault.cuts_network()
+}
+
 /// Changes the metadata through one broker.
 pub fn write_metadata(cluster: &Cluster, id: i32, key: &str, value: &str) -> Checked {
     let config = AlterableConfig::default().with_name(text(key)).with_value(Some(text(value)));
@@ -119,11 +127,17 @@ impl Life {
                 write_metadata(cluster, id, "max.message.bytes", &value.to_string())
             });
             if let [(fault, victim)] = faults
-                && (is_absent(victim) || matches!(fault, Fault::Hung | Fault::OverQuota))
+                && (is_absent(victim)
+                    || matches!(fault, Fault::Hung | Fault::OverQuota)
+                    || is_cut_off(cluster, *fault, id))
                 && self.replicas > 1
             {
                 note("CheckFailover", format!("from node {victim}"));
                 within(cluster, "a failover", |cluster| {
+                    // The node may reach the next controller.
+                    if fault.cuts_network() && !is_cut_off(cluster, *fault, id) {
+                        return Ok(());
+                    }
                     [ORDERS, "__consumer_offsets", "__transaction_state"].into_iter().try_for_each(|topic| {
                         let partitions = cluster.routes_to([id]).partitions(topic).ok_or("no metadata")?;
                         ensure(partitions.iter().all(|one| one.leader >= 0 && one.leader != *victim), || {

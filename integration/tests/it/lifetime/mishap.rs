@@ -6,19 +6,20 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::process::Command;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use integration::cluster::Cluster;
 use integration::cluster::client::Routes;
 use integration::cluster::fault::Fault;
-use integration::cluster::{Cluster, Voters};
 use integration::committed::read_from;
 use integration::transactions::Progress;
 
-use super::client::file;
-use super::health::{await_controller, page, write_metadata};
-use super::life::{DAMAGED, Life, ORDERS, PACE, note, within};
+use super::client::{Security, file};
+use super::health::{await_controller, write_metadata};
+use super::life::{DAMAGED, Life, ORDERS, note, within};
 use super::model::{ARCHIVE, Checked, ensure};
 use super::residents::VISITS;
+use super::wrong_input::{StartOutcome, watch_starts};
 
 #[derive(Clone, Copy, Debug)]
 pub enum Mishap {
@@ -30,10 +31,14 @@ pub enum Mishap {
     FailedStore,
     FullDisks,
     MovedCoordinators,
+    CutOff,
+    WrongClock,
+    LostVolumes,
+    LostEnvironment,
 }
 
 /// Those that have several variants, or that must hit a request in flight, are listed twice.
-pub const MISHAPS: [Mishap; 12] = [
+pub const MISHAPS: [Mishap; 18] = [
     Mishap::HungController,
     Mishap::ReplacedNodeReturns,
     Mishap::FlippedBit,
@@ -46,6 +51,12 @@ pub const MISHAPS: [Mishap; 12] = [
     Mishap::FullDisks,
     Mishap::MovedCoordinators,
     Mishap::MovedCoordinators,
+    Mishap::CutOff,
+    Mishap::CutOff,
+    Mishap::WrongClock,
+    Mishap::WrongClock,
+    Mishap::LostVolumes,
+    Mishap::LostEnvironment,
 ];
 
 /// With these, the first fetch of a follower outlasts the step, as if it had much to copy.
@@ -60,8 +71,6 @@ const RARE_SNAPSHOTS: [&str; 2] = [
     "--override=metadata.log.max.snapshot.interval.ms=86400000",
     "--override=metadata.log.max.record.bytes.between.snapshots=1000000000",
 ];
-/// Time after which the operator stops a node that neither serves nor exits.
-const START_TIME: Duration = Duration::from_secs(12);
 /// Longest time for which a node keeps a new record in memory, with a margin.
 const CACHED_MS: u64 = 32_000;
 
@@ -114,12 +123,16 @@ impl Life {
         let id = self.random.pick(self.brokers(cluster));
         let is_possible = |mishap: &Mishap| match mishap {
             Mishap::FullDisks => true,
+            Mishap::LostEnvironment => self.setup.security != Security::None,
+            Mishap::LostVolumes => self.members.len() > 1,
             _ if self.replicas == 1 => false,
+            // Two clocks cannot outvote each other, and certificates are valid only for some time.
+            Mishap::WrongClock => self.members.len() > 2 && self.setup.security != Security::Tls,
             Mishap::ReplacedNodeReturns => self.may_move(cluster, id),
             Mishap::HungController => self.controllers(cluster).len() > 2,
             Mishap::FlippedBit | Mishap::MovedCoordinators => true,
             // It may hit any broker.
-            Mishap::FailedStore => {
+            Mishap::FailedStore | Mishap::CutOff => {
                 self.brokers(cluster).iter().all(|id| self.has_quorum_without(cluster, *id))
             }
             Mishap::RolledBackVolume | Mishap::MissingVolume => self.has_quorum_without(cluster, id),
@@ -130,18 +143,33 @@ impl Life {
         self.await_health(cluster);
         let id = match mishap {
             Mishap::HungController => await_controller(cluster),
-            Mishap::FailedStore => self.await_host_of_resident(cluster),
+            Mishap::FailedStore | Mishap::CutOff => self.await_host_of_resident(cluster),
             Mishap::ReplacedNodeReturns
             | Mishap::FlippedBit
             | Mishap::RolledBackVolume
             | Mishap::MissingVolume
             | Mishap::FullDisks
+            | Mishap::WrongClock
+            | Mishap::LostVolumes
+            | Mishap::LostEnvironment
             | Mishap::MovedCoordinators => id,
         };
         note(format!("{mishap:?}"), format!("node {id}"));
         match mishap {
             Mishap::HungController => self.fail_over(cluster, Fault::Hung, id),
             Mishap::FailedStore => self.fail_over(cluster, Fault::OverQuota, id),
+            Mishap::CutOff => {
+                let controller = await_controller(cluster);
+                let is_total = self.random.one_in(2) || controller == id;
+                self.fail_over(
+                    cluster,
+                    if is_total { Fault::Isolated } else { Fault::TwoWay(controller) },
+                    id,
+                );
+            }
+            Mishap::WrongClock => self.falsify_clock(cluster, id),
+            Mishap::LostVolumes => self.lose_volumes(cluster),
+            Mishap::LostEnvironment => self.lose_environment(cluster, id),
             Mishap::FullDisks => self.fill_disks(cluster, id),
             Mishap::MovedCoordinators => self.move_coordinators(cluster, transactions),
             Mishap::ReplacedNodeReturns => self.replace_paused_node(cluster, id),
@@ -334,29 +362,15 @@ impl Life {
         cluster.terminate(id);
         // An empty voter must not help elect a leader.
         await_controller(cluster);
-        // The production checklist keeps the first node from founding another cluster.
-        if self.setup.voters == Voters::Founded && cluster.node(id).join.is_none() {
-            cluster.node_mut(id).options.push("--override=klamm.cluster.auto.create=false".to_owned());
-        }
         let lasts_ms = self.random.pick([0, 3_000]);
         cluster.without_volume(id, |cluster| {
-            let (began, mut status) = (Instant::now(), None);
             cluster.launch(id);
-            while status.is_none() && page(cluster, id, "/readyz").is_err() && began.elapsed() < START_TIME {
-                thread::sleep(PACE);
-                status = cluster.node_mut(id).ended();
-            }
-            if let Some(status) = status {
-                note("RefusedStart", format!("node {id}"));
-                assert_eq!(status.code(), Some(1), "exit code of node {id}");
-                cluster.kill9(id);
-            } else {
+            if watch_starts(cluster, &[id]) != [StartOutcome::Refused] {
                 note("StandIn", format!("node {id}"));
                 self.write_for(cluster, &[], lasts_ms);
                 cluster.terminate(id);
             }
         });
-        self.set_options(cluster);
         cluster.launch(id);
     }
 }

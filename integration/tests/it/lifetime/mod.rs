@@ -22,6 +22,7 @@ mod records;
 mod residents;
 mod setup;
 mod step;
+mod wrong_input;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
