@@ -25,8 +25,9 @@ use super::{
 use klamm_base::clock::Clock;
 use klamm_base::error::ErrorCode;
 use klamm_base::platform;
+use klamm_base::process::shell::ShellCommand;
 use klamm_base::process::temporary::Temporary;
-use klamm_base::process::{output, private, shell};
+use klamm_base::process::{output, private};
 use klamm_base::types::{kafka_id, random_kafka_id};
 use klamm_client::admin::topics::{NewTopic, create_request, created};
 use klamm_client::failure::unless;
@@ -91,8 +92,7 @@ struct NodeCommand {
 impl NodeCommand {
     /// Returns the command for a shell.
     fn line(&self) -> String {
-        let arguments: Vec<String> = self.arguments.iter().map(|argument| shell::word(argument)).collect();
-        format!("klamm {}", arguments.join(" "))
+        ShellCommand::new("klamm").arguments(&self.arguments).to_string()
     }
 
     /// Returns the settings that the node will have.
@@ -354,7 +354,10 @@ impl Arguments {
             .unwrap_or_else(|| kafka_id(random_kafka_id(&mut rand::rng())));
 
         private::create_directory(&directory)?;
-        let mut nodes = Nodes::start(&node_commands, &cluster_id, &self.node.child_variables(environment))?;
+        // This command finds the nodes' cluster itself, and removing their directories must give a new one.
+        let mut variables = self.node.child_variables(environment);
+        variables.push((super::environment::STATE_HOME, "/dev/null".to_owned()));
+        let mut nodes = Nodes::start(&node_commands, &cluster_id, &variables)?;
         let serving = async {
             let urls = nodes.serve(&node_commands).await?;
             let registry =

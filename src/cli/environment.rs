@@ -13,6 +13,8 @@ use super::{Arguments, LogFormat};
 use klamm_config::file;
 use klamm_config::key::ConfigError;
 
+pub(super) const STATE_HOME: &str = "XDG_STATE_HOME";
+
 /// Environment variables by name.
 #[derive(Clone, Debug, Default)]
 pub struct Environment(BTreeMap<String, OsString>);
@@ -113,6 +115,14 @@ impl Environment {
         absolute("XDG_DATA_HOME").or_else(|| absolute("HOME").map(|home| home.join(".local").join("share")))
     }
 
+    /// Directory for klamm's state on this machine, apart from its data.
+    pub(super) fn state_directory(&self) -> Option<PathBuf> {
+        let absolute = |name: &str| self.path(name).filter(|directory| directory.is_absolute());
+        let home =
+            absolute(STATE_HOME).or_else(|| absolute("HOME").map(|home| home.join(".local").join("state")));
+        home.map(|home| home.join("klamm"))
+    }
+
     /// Configuration keys and values from `KAFKA_*` variables.
     pub(super) fn keys(&self) -> Result<BTreeMap<String, String>, ConfigError> {
         if let Some((name, _)) =
@@ -155,16 +165,6 @@ impl Arguments {
         }
 
         let is_server = options.is_for_broker_or_cluster();
-        // The option is --user, so this name is an easy mistake, which would leave the broker open.
-        let is_misspelt = environment.text("KLAMM_USER")?.is_some_and(|text| text.contains(':'));
-        if is_server && is_misspelt && !options.has_users(environment) {
-            return Err(ConfigError("KLAMM_USER would have no effect: use KLAMM_USERS".to_owned()));
-        }
-        // The key suggests this name, and ignoring it would leave the HTTP port open to a proxy's clients.
-        if is_server && environment.text("KLAMM_HTTP_TRUST_LOOPBACK")?.is_some() {
-            let fix = "set klamm.http.trust.loopback in the configuration, or with KLAMM_OVERRIDE";
-            return Err(ConfigError(format!("KLAMM_HTTP_TRUST_LOOPBACK would have no effect: {fix}")));
-        }
 
         if options.allow.is_empty() {
             let text = environment.text("KLAMM_ALLOW")?.unwrap_or_default();
@@ -193,6 +193,9 @@ impl Arguments {
             let format =
                 format.map_err(|_| ConfigError::value("KLAMM_LOG_FORMAT", text, "expected text or json"))?;
             options.log_format = Some(format);
+        }
+        if is_server {
+            super::misspelt::refuse(&options, environment)?;
         }
         Ok(options)
     }

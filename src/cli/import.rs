@@ -11,7 +11,6 @@ use klamm_base::clock::Clock;
 use klamm_config::cluster::Controllers;
 use klamm_import::startup::{self, ImportRequest, VARIABLE};
 use klamm_import::{ImportError, Imported, first_start};
-use klamm_server::node::cluster::own_address::is_loopback;
 
 /// Directories that Apache Kafka would use with a configuration. [`Settings`] have only the first one.
 #[derive(Clone, Debug)]
@@ -79,7 +78,12 @@ impl KafkaDirectories {
             return Err(format!("{VARIABLE} needs a data directory: remove it, or --ephemeral").into());
         }
         if !settings.ephemeral {
-            let may_create = settings.broker.klamm_cluster_auto_create;
+            let was_member = || {
+                environment
+                    .state_directory()
+                    .is_some_and(|state| klamm_broker::was_member(&state, &settings.data_dir))
+            };
+            let may_create = settings.broker.may_found_cluster().unwrap_or_else(|| !was_member());
             match startup::prepare(&settings.data_dir, &self.0, &request, may_create, &mut || {
                 stopping.is_cancelled()
             }) {
@@ -97,8 +101,7 @@ impl Settings {
         if self.ephemeral {
             return Ok(());
         }
-        let is_local = self.listeners.iter().all(|listener| is_loopback(&listener.host));
-        for warning in first_start::check(&self.data_dir, &self.broker, is_local, Clock::system().now_ms())? {
+        for warning in first_start::check(&self.data_dir, &self.broker, Clock::system().now_ms())? {
             tracing::warn!("{warning}");
         }
         Ok(())

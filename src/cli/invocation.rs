@@ -86,7 +86,7 @@ impl CommandLine {
         let environment: Environment = variables.into_iter().collect();
         let mut warnings = warnings(&options, &matches);
         if options.is_for_broker() {
-            warnings.extend(super::warnings::of_variables(&environment.texts()));
+            warnings.extend(super::misspelt::warnings(&environment.texts()));
         }
         Ok(Self { options, environment, warnings })
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Arguments;
+use klamm_base::text::RedactedUrl;
 use klamm_config::cluster::{AUTO_REPLICATION, DEFAULT_REPLICATION, is_localhost};
 use klamm_config::listener::{self, Listener};
 use klamm_config::{BrokerConfig, ConfigError};
@@ -21,7 +22,10 @@ impl Arguments {
                 .ok()
                 .filter(|(host, port)| !host.is_empty() && *port > 0)
                 .ok_or_else(|| {
-                    ConfigError(format!("--join: invalid address \"{server}\": expected HOST:PORT"))
+                    ConfigError(format!(
+                        "--join: invalid address \"{}\": expected HOST:PORT",
+                        RedactedUrl(server)
+                    ))
                 })?;
             if !is_localhost(&host) && !values.contains_key("listeners") {
                 return Err(ConfigError(format!(

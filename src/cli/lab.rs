@@ -15,6 +15,7 @@ use tokio_util::io::{ReaderStream, StreamReader};
 
 use crate::cli::http::{self, AdminRequest, request};
 use klamm_base::process::output;
+use klamm_base::text::{RedactedUrl, printable};
 use klamm_config::key::ConfigError;
 
 /// Time beyond that for which the broker waits.
@@ -227,8 +228,9 @@ impl LabOptions {
 
         let body = body.map(Body::from);
         let call = AdminRequest { method, url, body, authority: None, timeout: Some(timeout) };
-        let failed =
-            |error| ConfigError(format!("cannot use the lab at {at}: {error}. Start klamm with --lab"));
+        let failed = |error| {
+            ConfigError(format!("cannot use the lab at {}: {error}. Start klamm with --lab", RedactedUrl(at)))
+        };
         let response = request(call).await.map_err(failed)?;
         let status = response.status();
         let warning_header = response.headers().get(klamm_lab::WARNING_HEADER).cloned();
@@ -282,7 +284,7 @@ fn new_records(records: &[String]) -> Result<String, ConfigError> {
 
 /// Sentence of the broker.
 fn refusal(status: StatusCode, body: &Value) -> String {
-    let reason = body["error"].as_str().map(str::to_owned);
+    let reason = body["error"].as_str().map(printable);
     reason.unwrap_or_else(|| format!("status {status}: was klamm started with --lab?"))
 }
 
@@ -320,7 +322,7 @@ async fn load(url: &str, file: &Path) -> Result<String, String> {
 
 /// Formats a response as lines for people and for shells.
 fn format_response(response: &Value) -> String {
-    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), printable);
     match response {
         Value::Array(items) => items.iter().map(format_response).collect::<Vec<_>>().join("\n"),
         Value::Object(item) if item.contains_key("bootstrap_servers") => {

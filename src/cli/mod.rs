@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use klamm_config::meta_properties::FILE;
+use klamm_config::meta_properties::{self, FILE};
 
 use klamm_base::process::local_path;
 use klamm_config::cluster::Controllers;
@@ -33,6 +33,7 @@ mod join;
 mod lab;
 mod logins;
 mod metadata_dir;
+mod misspelt;
 mod node_options;
 mod protocols;
 mod registry;
@@ -45,7 +46,6 @@ mod service;
 mod shared;
 mod sources;
 mod users;
-mod warnings;
 
 pub(crate) use arguments::{Arguments, CliCommand};
 use arguments::{ClusterOptions, FormatOptions, LogFormat};
@@ -191,7 +191,7 @@ impl Arguments {
 
         warnings.extend(cordon::remove_partial(&mut values, &data_dir, self.data_dir.is_some()));
         if !self.ephemeral {
-            warnings.extend(service::check_data_dir(&data_dir, environment)?);
+            service::check_data_dir(&data_dir, environment)?;
             values.insert("log.dirs".to_owned(), data_dir.display().to_string());
         }
 
@@ -207,7 +207,6 @@ impl Arguments {
 
         let broker = BrokerConfig::from_static(values)?.pinned(overrides.keys());
         warnings.extend(broker.cluster_warnings());
-        warnings.extend(warnings::of_import(&broker, environment));
 
         let admin_listen = self.admin_listen.as_deref().filter(|address| !address.is_empty());
         let admin_listen = admin_listen.map(listener::parse_host_port).transpose();
@@ -220,8 +219,15 @@ impl Arguments {
         let is_founding = controllers == Controllers::ThisNode && !data_dir.join(FILE).exists();
         if is_founding && is_given(&self.join) {
             warnings.push(join::check_founding(&broker, &listeners)?);
-        } else if is_founding && (!self.join.is_empty() || environment.is_defined("KLAMM_JOIN")) {
-            warnings.push("--join or KLAMM_JOIN is empty, so this node founds a new cluster".to_owned());
+        } else if is_founding
+            && (!self.join.is_empty() || environment.is_defined("KLAMM_JOIN"))
+            && broker.may_found_cluster().is_none()
+        {
+            return Err(ConfigError(
+                "--join or KLAMM_JOIN is empty, so this node would found a new cluster: set it to a node of the cluster. On \
+                 the first node, remove it, or start once with --override klamm.cluster.auto.create=true"
+                    .to_owned(),
+            ));
         }
 
         let settings = Settings {
@@ -249,7 +255,7 @@ impl Arguments {
         let variable = environment.text("KLAMM_OVERRIDE")?.unwrap_or_default();
         let options = self.overrides.iter().map(|pair| match pair.split_once('=') {
             Some((name, value)) if !name.trim().is_empty() => Ok((name.trim().to_owned(), value.to_owned())),
-            _ => Err(ConfigError(format!("--override {pair}: expected KEY=VALUE"))),
+            _ => Err(ConfigError(format!("--override {}: expected KEY=VALUE", key_of_pair(pair)))),
         });
         overrides::parse(variable)?.into_iter().map(Ok).chain(options).collect()
     }
@@ -278,7 +284,15 @@ impl Arguments {
             let Some(list) = values.get(key) else { continue };
             let mut directories = list.split(',').map(str::trim).filter(|item| !item.is_empty());
             let Some(first) = directories.next() else { continue };
-            if directories.next().is_some() {
+            let others: Vec<_> = directories.collect();
+            let has_data =
+                |directory: &str| matches!(meta_properties::owner(directory.as_ref()), Ok(Some(_)));
+            if let Some(other) = others.iter().find(|other| has_data(other)).filter(|_| !has_data(first)) {
+                return Err(ConfigError(format!(
+                    "{key}: klamm uses only the first directory, but its data is in {other}: put that one first"
+                )));
+            }
+            if !others.is_empty() {
                 warnings.push(format!("{key} names several directories; klamm uses only the first, {first}"));
             }
             return local(key, PathBuf::from(first));
@@ -349,6 +363,13 @@ impl Arguments {
         }
         Ok((topics, factors))
     }
+}
+
+/// The start of a malformed pair, without its value, which may be a password.
+fn key_of_pair(pair: &str) -> &str {
+    pair.split(|letter: char| !letter.is_ascii_alphanumeric() && !"._-".contains(letter))
+        .next()
+        .unwrap_or_default()
 }
 
 #[cfg(test)]

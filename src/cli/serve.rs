@@ -72,6 +72,7 @@ pub(super) fn serve(
         cancel: stopping.clone(),
         seed: settings.seed.take(),
         console: options.node.console(environment)?,
+        state_directory: environment.state_directory(),
         ..Startup::new(settings.for_broker(factors, levels))
     };
 

@@ -245,10 +245,11 @@ fn only_join_without_a_replication_factor_asks_for_automatic_replication() {
 
 #[test]
 fn join_sets_the_bootstrap_servers() {
-    let variable = settings_with(&[], &[("KLAMM_JOIN", "")]).unwrap();
-    for alone in [settings(&["--join", "localhost:9092"]), settings(&["--join", ""]), variable] {
-        assert!(alone.warnings[0].contains("founds a new cluster"), "{:?}", alone.warnings);
+    assert!(settings(&["--join", "localhost:9092"]).warnings[0].contains("founds a new cluster"));
+    for empty in [settings_with(&["--join", ""], &[]), settings_with(&[], &[("KLAMM_JOIN", "")])] {
+        assert!(empty.unwrap_err().contains("would found a new cluster"));
     }
+    settings(&["--join", "", "--override", "klamm.cluster.auto.create=true"]);
     let beside = settings(&["--join", "127.0.0.1:9092", "--listen", "127.0.0.2:9092"]);
     assert_eq!(beside.controllers, Controllers::Bootstrap(vec![("127.0.0.1".to_owned(), 9092)]));
     let settings = settings(&["--join", "localhost:9092", "--listen", "localhost:0"]);

@@ -1,7 +1,7 @@
 //! Connects the web console to a node.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 
 use super::LocalNode;
 use crate::admin::Hosts;
@@ -16,13 +16,18 @@ use klamm_server::node::StartError;
 pub(super) struct PreparedConsole(ConsoleSettings, Option<Arc<RegistryClient>>);
 
 /// Names under which browsers may open the node's HTTP ports.
-pub(super) fn hosts(console: Option<&PreparedConsole>, info: &NodeInfo, config: &BrokerConfig) -> Arc<Hosts> {
+pub(super) fn hosts(
+    console: Option<&PreparedConsole>,
+    info: &NodeInfo,
+    config: &BrokerConfig,
+    has_logins: bool,
+) -> Arc<Hosts> {
     let mut hosts = console.map(|console| console.0.hosts.clone()).unwrap_or_default();
     hosts.extend(info.listeners.iter().filter_map(|ClientListenerInfo { host, .. }| host.clone()));
     hosts.extend(klamm_base::platform::host_name());
-    let key = "klamm.http.trust.loopback";
-    let skipped_login = (!config.layers.statics.contains_key(key)).then(Once::new);
-    Arc::new(Hosts { names: hosts, trusts_loopback: config.klamm_http_trust_loopback, skipped_login })
+    let is_set = config.layers.statics.contains_key("klamm.http.trust.loopback");
+    let trusts_loopback = if is_set { config.klamm_http_trust_loopback } else { !has_logins };
+    Arc::new(Hosts { names: hosts, trusts_loopback })
 }
 
 impl PreparedConsole {

@@ -1,12 +1,12 @@
-//! Keeps a node with an empty data directory from founding a cluster, under `klamm.cluster.auto.create=false`.
+//! Keeps a node with an empty data directory from founding a cluster by accident.
 
-use super::settings::{DataDirectory, Settings};
+use super::membership::MembershipFile;
+use super::settings::Settings;
 use klamm_base::clock::Clock;
 use klamm_config::cluster::Controllers;
 use klamm_config::key::ConfigError;
 use klamm_server::node::StartError;
 use klamm_server::node::cluster::discovery::cluster_id;
-use klamm_server::node::cluster::own_address::is_loopback;
 
 const KEY: &str = "klamm.cluster.auto.create";
 /// Time between two rounds of requests to the other voters.
@@ -14,17 +14,28 @@ const ROUND_MS: i64 = 250;
 
 /// Returns once a node without data is certain to join a cluster, or may found one. The directory stays empty until then, so
 /// a restart changes nothing.
-pub(super) async fn guard(settings: Settings, clock: &Clock) -> Result<Settings, StartError> {
+pub(super) async fn guard(
+    settings: Settings,
+    membership: Option<&MembershipFile>,
+    clock: &Clock,
+) -> Result<Settings, StartError> {
     let config = &settings.config;
-    if founds_by_default(&settings) {
-        let fix = format!(
-            "in production, set {KEY}=false, so that a missing volume does not become an empty cluster"
-        );
-        tracing::warn!(fix, "the data directory is empty, so this node may found a new cluster");
-    }
-    if config.klamm_cluster_auto_create || !config.roles().controller {
+    if !config.roles().controller {
         return Ok(settings);
     }
+    let reason = match (config.may_found_cluster(), membership.and_then(MembershipFile::cluster_id)) {
+        (Some(true), _) => return Ok(settings),
+        (Some(false), _) => format!("{KEY} is false"),
+        (None, Some(id)) => format!("it belonged to a node of cluster {id}, which has other nodes"),
+        (None, None) => {
+            if matches!(&settings.controllers, Controllers::Fixed(voters) if voters.len() > 1) {
+                tracing::info!(
+                    "the data directory is empty: if the cluster is new, it forms once all voters run, or a majority with {KEY}=true"
+                );
+            }
+            return Ok(settings);
+        }
+    };
 
     let (other_voters, join_advice): (Vec<_>, _) = match &settings.controllers {
         Controllers::Bootstrap(_) | Controllers::Formatted(_) => return Ok(settings),
@@ -36,8 +47,8 @@ pub(super) async fn guard(settings: Settings, clock: &Clock) -> Result<Settings,
         }
     };
     let problem = format!(
-        "the data directory is empty, and {KEY} is false: mount this node's volume, or {join_advice}. For a new or restored \
-         cluster, start once with {KEY}=true"
+        "the data directory is empty, and {reason}: mount this node's volume, or {join_advice}. For a new or restored \
+         cluster, start once with --override {KEY}=true"
     );
 
     let deadline_ms = clock.monotonic_ms() + i64::from(config.initial_broker_registration_timeout_ms);
@@ -54,12 +65,4 @@ pub(super) async fn guard(settings: Settings, clock: &Clock) -> Result<Settings,
         clock.sleep_for(ROUND_MS).await;
     }
     Err(ConfigError(problem).into())
-}
-
-/// True for a node that serves other machines and keeps its data, if nobody has decided whether it may found a cluster.
-fn founds_by_default(Settings { config, controllers, data, listeners, .. }: &Settings) -> bool {
-    matches!((controllers, data), (Controllers::ThisNode | Controllers::Fixed(_), DataDirectory::Kept(_)))
-        && config.roles().controller
-        && config.layers.get(KEY).is_none()
-        && listeners.iter().any(|listener| !is_loopback(&listener.host))
 }

@@ -10,6 +10,7 @@ mod console;
 mod founding;
 mod join;
 mod listeners;
+mod membership;
 mod memory_budget;
 mod node;
 mod registry;
@@ -46,6 +47,7 @@ pub use admin::lease::Lease;
 #[cfg(feature = "test-util")]
 pub use admin::paths as admin_paths;
 pub use klamm_server::node::{ServiceNotifier, StartError};
+pub use membership::was_member;
 pub use node::LocalNode;
 pub use registry::RegistryListener;
 pub use settings::{AdminListen, DataDirectory, Settings};

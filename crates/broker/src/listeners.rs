@@ -223,6 +223,11 @@ impl Bound {
     }
 }
 
+/// True if some listener authenticates its clients.
+pub(super) fn have_logins(bound: &[Bound]) -> bool {
+    bound.iter().any(Bound::has_login)
+}
+
 /// Logins of an HTTP port: of each kind, those of the first listener that has it. A certificate alone counts if
 /// `by_certificate` asks for one.
 fn http_users(listeners: &[&Bound], by_certificate: Option<&Bound>) -> HttpUsers {
@@ -235,16 +240,20 @@ fn http_users(listeners: &[&Bound], by_certificate: Option<&Bound>) -> HttpUsers
         passwords_need_certificate: false,
         tokens_need_certificate: false,
         is_secured: first(Bound::has_login).is_some(),
+        has_open_metrics: false,
     }
 }
 
 /// On the admin port, a SASL_SSL listener's certificate or SASL credentials suffice alone.
-fn admin_security(bound: &[Bound]) -> HttpSecurity {
+fn admin_security(bound: &[Bound], config: &BrokerConfig) -> HttpSecurity {
     let listeners: Vec<_> = bound.iter().collect();
     let with_tls = || bound.iter().filter(|candidate| candidate.tls.is_some());
     let https = with_tls().find(|candidate| candidate.has_passwords()).or_else(|| with_tls().next());
     HttpSecurity {
-        users: Arc::new(http_users(&listeners, https)),
+        users: Arc::new(HttpUsers {
+            has_open_metrics: config.klamm_http_metrics_allow_anonymous,
+            ..http_users(&listeners, https)
+        }),
         tls: https.and_then(|candidate| candidate.tls.clone()),
     }
 }
@@ -324,7 +333,7 @@ fn node(
         options,
     };
 
-    let admin = admin_security(all);
+    let admin = admin_security(all, config);
     let registry = registry_security(all, &bound.config.name);
     LocalNode {
         local: Arc::new(local),

@@ -78,7 +78,6 @@ pub(super) fn prepare(handles: &BrokerHandles, node: &LocalNode, tasks: &TaskTra
             metadata.expected_brokers(),
             CONSUMER_OFFSETS_TOPIC,
         );
-        metadata.warn_of_few_replicas(klamm_registry::TOPIC, offsets_topic.replication_factor);
         offsets_topic.replication_factor
     });
 

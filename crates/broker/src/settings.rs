@@ -1,6 +1,6 @@
 //! Settings with which a broker starts.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
@@ -54,4 +54,14 @@ pub enum DataDirectory {
     Kept(PathBuf),
     /// Parent of a temporary directory that is created for this broker and removed on shutdown.
     Temporary(PathBuf),
+}
+
+impl DataDirectory {
+    /// Path of a directory that persists.
+    pub(super) fn kept(&self) -> Option<&Path> {
+        match self {
+            Self::Kept(path) => Some(path),
+            Self::Temporary(_) => None,
+        }
+    }
 }

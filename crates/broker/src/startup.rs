@@ -1,6 +1,6 @@
 //! Starts a broker: binds its listeners, opens its store, and joins its cluster.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -11,6 +11,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::admin::{self, Admin};
 use crate::listeners::{self, Bound};
+use crate::membership::MembershipFile;
 use crate::node::HttpSecurity;
 use crate::{
     Broker, DataDirectory, RegistryListener, Settings, backup, console, founding, join, memory_budget,
@@ -32,6 +33,7 @@ use klamm_server::node::cluster::{discovery, lifecycle, other_leader, own_addres
 use klamm_server::node::readiness::StartupProgress;
 use klamm_server::node::security::certificates::NodeCertificates;
 use klamm_server::node::security::grants::{self, DeclaredGrants};
+use klamm_server::node::security::stored_level::LevelCheck;
 use klamm_server::node::security::{outbound, reload};
 use klamm_server::node::{BrokerHandles, ServiceNotifier, StartError, upkeep};
 use klamm_storage::{Durability, MemoryFileSystem, Store};
@@ -62,6 +64,8 @@ pub struct Startup {
     pub is_rewound: bool,
     /// Virtual clock for timestamps, retention and timeouts, if a test controls time.
     pub virtual_clock: Option<VirtualClock>,
+    /// Directory on this machine for what has to outlast the volume with the data.
+    pub state_directory: Option<PathBuf>,
 }
 
 /// Results of the startup steps that precede opening the store. These steps may wait for other nodes.
@@ -73,12 +77,24 @@ struct PreparedStartup {
     admin: Option<ListenerSockets>,
     certificates: Arc<NodeCertificates>,
     console: Option<console::PreparedConsole>,
+    level: LevelCheck,
+    membership: Option<MembershipFile>,
+}
+
+/// Steps that remain for a node that has opened its store.
+struct PendingSteps {
+    topics: Vec<NewTopic>,
+    grants: Option<DeclaredGrants>,
+    level: LevelCheck,
+    membership: Option<MembershipFile>,
 }
 
 impl PreparedStartup {
     async fn new(
         settings: Settings,
         first: Option<ListenerSockets>,
+        is_on_disk: bool,
+        state_directory: Option<&Path>,
         clock: &Clock,
     ) -> Result<Self, StartError> {
         let owner = match &settings.data {
@@ -96,17 +112,21 @@ impl PreparedStartup {
             DataDirectory::Kept(_) | DataDirectory::Temporary(_) => Vec::new(),
         };
 
+        let on_disk = settings.data.kept().filter(|_| is_on_disk);
+        let level = LevelCheck::new(&settings.config, &settings.listeners, on_disk)?;
+        let membership =
+            state_directory.zip(on_disk).and_then(|(state, data)| MembershipFile::new(state, data));
+
         let settings = join::resolve(settings, owner.as_ref(), &voters, clock).await?;
-        let settings =
-            if owner.is_none() { Box::pin(founding::guard(settings, clock)).await? } else { settings };
+        let settings = if owner.is_none() {
+            Box::pin(founding::guard(settings, membership.as_ref(), clock)).await?
+        } else {
+            settings
+        };
 
         let sockets = SocketOptions::of(&settings.config);
-        let directory = match &settings.data {
-            DataDirectory::Kept(path) => Some(path.as_path()),
-            DataDirectory::Temporary(_) => None,
-        };
         let certificates =
-            outbound::open_certificates(&settings.config, &settings.listeners, directory, clock)?;
+            outbound::open_certificates(&settings.config, &settings.listeners, settings.data.kept(), clock)?;
 
         // Stored voters outrank the configured ones, and a socket that is already bound would not respond.
         let address_check = if voters.is_empty() && first.is_none() {
@@ -120,7 +140,17 @@ impl PreparedStartup {
         // A port that is in use on this machine has the clearer error.
         address_check?;
         let admin = listeners::bind_admin(settings.admin.clone(), sockets).await?;
-        Ok(Self { settings, is_new: owner.is_none(), voters, listeners, admin, certificates, console: None })
+        Ok(Self {
+            settings,
+            is_new: owner.is_none(),
+            voters,
+            listeners,
+            admin,
+            certificates,
+            console: None,
+            level,
+            membership,
+        })
     }
 }
 
@@ -141,6 +171,7 @@ impl Startup {
             routes: None,
             is_rewound: false,
             virtual_clock: None,
+            state_directory: None,
         }
     }
 
@@ -154,10 +185,18 @@ impl Startup {
 
     async fn run(mut self) -> Result<Broker, StartError> {
         let began = Instant::now();
+        let is_on_disk = self.memory.is_none();
+        let preparation = PreparedStartup::new(
+            self.settings.clone(),
+            self.sockets.take(),
+            is_on_disk,
+            self.state_directory.as_deref(),
+            &self.clock,
+        );
         let mut prepared = tokio::select! {
             biased;
             () = self.cancel.cancelled() => return Err(StartError::Stopped),
-            prepared = PreparedStartup::new(self.settings.clone(), self.sockets.take(), &self.clock) => prepared?,
+            prepared = preparation => prepared?,
         };
         if let Some(settings) = self.console.take() {
             prepared.console = Some(Box::pin(console::PreparedConsole::new(settings)).await?);
@@ -165,8 +204,7 @@ impl Startup {
 
         self.service.report_opening_store();
         let controllers = prepared.settings.controllers.clone();
-        let is_on_disk = self.memory.is_none();
-        let (mut broker, topics, grants) = self.open(prepared).await?;
+        let (mut broker, pending) = self.open(prepared).await?;
         if is_on_disk && controllers != self.settings.controllers {
             join::record_controllers(&broker.data, &controllers);
         }
@@ -180,7 +218,7 @@ impl Startup {
             biased;
             () = self.cancel.cancelled() => Err(StartError::Stopped),
             error = broken => Err(error.into()),
-            joined = broker.join(topics, grants, self.seed, self.registry, guesses_host) => joined,
+            joined = broker.join(pending, self.seed, self.registry, guesses_host) => joined,
         };
         if let Err(error) = joined {
             broker.shutdown().await;
@@ -194,12 +232,18 @@ impl Startup {
     }
 
     /// Opens the store and accepts connections, as other nodes may have to reach this one before it can join them.
-    /// Also returns the topics and grants that still have to be stored.
-    async fn open(
-        &mut self,
-        prepared: PreparedStartup,
-    ) -> Result<(Broker, Vec<NewTopic>, Option<DeclaredGrants>), StartError> {
-        let PreparedStartup { settings, is_new, voters, listeners, admin, certificates, console } = prepared;
+    async fn open(&mut self, prepared: PreparedStartup) -> Result<(Broker, PendingSteps), StartError> {
+        let PreparedStartup {
+            settings,
+            is_new,
+            voters,
+            listeners,
+            admin,
+            certificates,
+            console,
+            mut level,
+            membership,
+        } = prepared;
         let remote = remote::PreparedRemoteStorage::new(&settings.config, self.faults.is_some())?;
         let config = Arc::new(settings.config);
         let buffer_bytes = memory_budget::write_buffer(&config, self.memory.is_some())?;
@@ -231,6 +275,11 @@ impl Startup {
         handles.note_start(is_new);
 
         let is_active_controller = handles.metadata.is_active();
+        if is_active_controller && let Err(error) = level.compare(&handles) {
+            handles.metadata.shutdown().await;
+            return Err(error.into());
+        }
+
         let mut topics = settings.topics;
         // With other controllers, topics are created once this node is serving: only then is the active controller
         // known.
@@ -262,7 +311,7 @@ impl Startup {
         }
 
         let info = NodeInfo { id: config.node_id, listeners: listeners::for_clients(&listeners) };
-        let hosts = console::hosts(console.as_ref(), &info, &config);
+        let hosts = console::hosts(console.as_ref(), &info, &config, listeners::have_logins(&listeners));
         let (kafka, node) =
             listeners::serve(listeners, address, Arc::clone(&hosts), &handles, &config, &tasks);
 
@@ -304,7 +353,7 @@ impl Startup {
             lifecycle: None,
             progress,
         };
-        Ok((broker, topics, grants))
+        Ok((broker, PendingSteps { topics, grants, level, membership }))
     }
 }
 
@@ -320,12 +369,14 @@ fn data_directory(data: DataDirectory) -> Result<(PathBuf, Option<Temporary>), S
 }
 
 fn run_upkeep(handles: &Arc<BrokerHandles>, config: &BrokerConfig, tasks: &TaskTracker) {
+    tasks::run_clock_comparison(handles, tasks);
     tasks::run_retention(handles, config, tasks);
     tasks::run_cleaner(handles, tasks);
     upkeep::run_token_expiry(handles, config, tasks);
     upkeep::run_metrics_upkeep(handles, tasks);
     tasks::run_broker_checks(handles, tasks);
     tasks::run_leaderless_reports(handles, tasks);
+    tasks::run_topic_growth(handles, tasks);
 }
 
 impl Broker {
@@ -333,8 +384,7 @@ impl Broker {
     /// seed and serves the schema registry.
     async fn join(
         &mut self,
-        topics: Vec<NewTopic>,
-        grants: Option<DeclaredGrants>,
+        PendingSteps { topics, grants, mut level, membership }: PendingSteps,
         seed: Option<PathBuf>,
         registry: Option<RegistryListener>,
         guesses_host: bool,
@@ -349,7 +399,12 @@ impl Broker {
 
         // Must precede registration, after which clients are served.
         if let Some(grants) = grants {
+            level.compare(handles)?;
             Box::pin(grants::store(handles, grants)).await?;
+        }
+        Box::pin(level.store(handles)).await;
+        if let Some(file) = membership {
+            self.tasks.spawn(file.maintain(Arc::clone(handles)));
         }
 
         let roles = handles.metadata.broker_config().roles();

@@ -50,9 +50,9 @@ macro_rules! impl_error_code {
 }
 
 impl_error_code! {
-    AllocateProducerIdsResponse, AlterPartitionResponse, ApiVersionsResponse, AssignReplicasToDirsResponse,
+    AllocateProducerIdsResponse,  AlterPartitionResponse, ApiVersionsResponse, AssignReplicasToDirsResponse,
     BrokerHeartbeatResponse, BrokerRegistrationResponse, ControllerRegistrationResponse, EnvelopeResponse,
-    UnregisterBrokerResponse,
+    UnregisterBrokerResponse, AlterPartitionReassignmentsResponse,
 }
 
 impl ControllerErrorCode for kafka_protocol::messages::CreateTopicsResponse {

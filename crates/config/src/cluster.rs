@@ -114,6 +114,11 @@ pub(crate) fn check_bootstrap_servers(value: &ParsedConfigValue) -> Result<(), S
 }
 
 impl BrokerConfig {
+    /// Value of `klamm.cluster.auto.create`, if the operator has set it.
+    pub fn may_found_cluster(&self) -> Option<bool> {
+        self.layers.get("klamm.cluster.auto.create").map(|_| self.klamm_cluster_auto_create)
+    }
+
     /// Roles of this process.
     pub fn roles(&self) -> Roles {
         let has = |role: &str| self.process_roles.iter().any(|configured| configured == role);

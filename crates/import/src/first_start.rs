@@ -22,17 +22,13 @@ const FILE: &str = "imported-unchecked.json";
 /// Far longer than Kafka takes to delete an expired segment, and than the downtime of a migration.
 const MARGIN_MS: i64 = 86_400_000;
 const RETENTION: &str = "retention.ms";
-const AUTHORIZER: &str = "authorizer.class.name";
 
 #[derive(Serialize, Deserialize)]
 struct Evidence {
     /// Time of Kafka's last metadata record. A running controller writes two per second.
     stopped_ms: TimestampMs,
-    acls: usize,
     /// Topics without a retention of their own, of which Kafka kept records beyond the default.
     kept: Vec<String>,
-    /// True if such a segment file is that old too. Otherwise it may just have been written, with old timestamps.
-    is_kept_for_certain: bool,
 }
 
 fn sets_retention(has: impl Fn(&str) -> bool) -> bool {
@@ -64,16 +60,14 @@ pub(crate) fn record(plan: &ImportPlan, logs: &LogManager) -> Result<(), ImportE
     let stopped_ms = last.or(metadata.files.segments.last().map(|file| file.modified_ms)).unwrap_or(0);
     let limit_ms = stopped_ms - TopicConfig::default().retention_ms - MARGIN_MS;
 
-    let acls = image.security.acls().iter().count();
-    let mut evidence = Evidence { stopped_ms, acls, kept: Vec::new(), is_kept_for_certain: false };
+    let mut evidence = Evidence { stopped_ms, kept: Vec::new() };
     let broker = ConfigResource::broker(logs.store().properties().node_id);
     for log in &plan.partitions {
         if image.topics.by_id(log.topic_id).is_some()
             && inherits_retention(image, &broker, &log.name.0)
-            && let Some(first) = segments(log).next().filter(|first| first.largest_timestamp < limit_ms)
+            && segments(log).next().is_some_and(|first| first.largest_timestamp < limit_ms)
         {
             evidence.kept.push(log.name.0.clone());
-            evidence.is_kept_for_certain |= first.modified_ms < limit_ms;
         }
     }
     evidence.kept.dedup();
@@ -83,58 +77,37 @@ pub(crate) fn record(plan: &ImportPlan, logs: &LogManager) -> Result<(), ImportE
     private::replace_file(&path, &json).at(&path)
 }
 
-/// Checks the first start after an import, and returns warnings. `is_local` is true if only this machine can connect.
+/// Checks the first start after an import, and returns warnings.
 ///
 /// # Errors
-/// The configuration is provably not Kafka's, and would delete records or expose them.
+/// The configuration would delete records that Kafka kept.
 pub fn check(
     directory: &Path,
     config: &BrokerConfig,
-    is_local: bool,
     now_ms: TimestampMs,
 ) -> Result<Vec<String>, ImportError> {
     let path = directory.join(FILE);
     let parse = |text: &str| serde_json::from_str(text).map_err(|error| error.to_string());
-    let Some(Evidence { stopped_ms, acls, kept, is_kept_for_certain }) =
-        text::read(&path, parse, "delete it")?
-    else {
+    let Some(Evidence { stopped_ms, kept }) = text::read(&path, parse, "delete it")? else {
         return Ok(Vec::new());
     };
 
     let is_set = |key: &str| config.layers.statics.contains_key(key);
     // Kafka does not start without this key.
     let may_be_kafkas = is_set("process.roles");
-    let mut refusals = Vec::new();
     let mut warnings = Vec::new();
 
     if !sets_retention(is_set) && TopicConfig::resolve(&BTreeMap::new(), config).deletes() {
         let fix = "start klamm with Kafka's server.properties, or set log.retention.hours (-1 keeps all records, and 168 \
                    is the default)";
         if let Some(topic) = kept.first() {
-            let problem = format!(
-                "the default retention of 7 days deletes records that Apache Kafka kept, in {} topic(s) such as \
-                 {topic}: {fix}",
+            return Err(refused(format!(
+                "the default retention of 7 days deletes records that Apache Kafka kept, in {} topic(s) such as {topic}: {fix}",
                 kept.len()
-            );
-            if is_kept_for_certain || !may_be_kafkas {
-                refusals.push(problem);
-            } else {
-                warnings.push(problem);
-            }
-        } else if !may_be_kafkas {
-            warnings.push(format!("imported topics without retention.ms now keep records for 7 days: {fix}"));
+            )));
         }
-    }
-
-    if acls > 0 && !is_set(AUTHORIZER) {
-        let problem = format!(
-            "no authorizer enforces the {acls} imported ACL(s): start klamm with Kafka's server.properties, or allow \
-             everything with --override {AUTHORIZER}="
-        );
-        if may_be_kafkas || is_local {
-            warnings.push(problem);
-        } else {
-            refusals.push(problem);
+        if !may_be_kafkas {
+            warnings.push(format!("imported topics without retention.ms now keep records for 7 days: {fix}"));
         }
     }
 
@@ -147,9 +120,6 @@ pub fn check(
         warnings.push(problem);
     }
 
-    if !refusals.is_empty() {
-        return Err(refused(refusals.join(". Also, ")));
-    }
     Ok(warnings)
 }
 

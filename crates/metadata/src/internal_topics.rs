@@ -13,7 +13,7 @@ fn awaited_brokers(config: &BrokerConfig, waited_ms: i64) -> usize {
 }
 
 impl MetadataHandle {
-    /// Brokers that an internal topic is sized for. It keeps its replicas for good, so fenced, stopping and cordoned brokers count,
+    /// Brokers that an internal topic is sized for. Fenced, stopping and cordoned brokers count,
     /// and in a new cluster that is configured to be durable, those that have not registered yet.
     pub fn expected_brokers(&self) -> usize {
         let awaited = if self.quorum().is_only_voter() {
@@ -22,19 +22,6 @@ impl MetadataHandle {
             awaited_brokers(&self.broker_config(), self.loaded_for_ms())
         };
         self.image().brokers.len().max(awaited)
-    }
-
-    /// Warns if a new internal topic has fewer replicas than ordinary topics get, up to three.
-    pub fn warn_of_few_replicas(&self, topic: &str, replicas: i16) {
-        if (1..self.broker_config().default_replication_factor.min(3)).contains(&replicas.into()) {
-            let advice = "once all nodes have joined, run klamm rebalance --replication-factor 3";
-            tracing::warn!(
-                topic,
-                replicas,
-                advice,
-                "internal topic has fewer replicas than default.replication.factor"
-            );
-        }
     }
 }
 

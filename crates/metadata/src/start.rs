@@ -213,6 +213,7 @@ pub(crate) fn quorum_config(options: &MetadataOptions) -> RaftConfig {
         listener,
         bootstrap,
         initial_voters,
+        founds_by_majority: config.may_found_cluster() == Some(true),
         timing: RaftTiming {
             election_timeout_ms: config.controller_quorum_election_timeout_ms.into(),
             fetch_timeout_ms: config.controller_quorum_fetch_timeout_ms.into(),

@@ -52,9 +52,12 @@ pub(crate) fn on_disk(
         );
     }
     if !klamm_base::platform::FSYNC_FLUSHES_DRIVE && !options::has_full_fsync(&options::CXX_FLAGS) {
-        tracing::warn!(
-            "built without F_FULLFSYNC, a power loss can lose flushed records: build with CXXFLAGS=-DHAVE_FULLFSYNC"
-        );
+        return Err(StorageError::Unusable {
+            path: directory.to_owned(),
+            error: "klamm was built without F_FULLFSYNC, so a power loss could lose flushed records"
+                .to_owned(),
+            cure: "build it with CXXFLAGS=-DHAVE_FULLFSYNC".to_owned(),
+        });
     }
 
     let path = store_path(directory);

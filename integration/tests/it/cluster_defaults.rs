@@ -74,3 +74,52 @@ fn empty_static_voters_join_only_a_running_quorum_and_report_when_they_are_in_sy
         assert!(!cluster.node(id).data().join("meta.properties").exists());
     }
 }
+
+#[test]
+fn a_first_node_without_its_volume_founds_no_second_cluster() {
+    let [data, state] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
+    let start = |arguments: &[&str]| {
+        let variables = vec![("XDG_STATE_HOME".to_owned(), state.path().display().to_string())];
+        Klamm::spawn_with(data.path(), arguments, variables)
+    };
+    let lose_volume = || fs::remove_dir_all(data.path()).expect("the data directory");
+
+    let first = start(&[]).expect("a first start needs no option");
+    let second = Klamm::spawn(&["--join", first.bootstrap()]);
+    let members = state.path().join("klamm/members");
+    let file = members.join(data.path().strip_prefix("/").expect("an absolute path")).join("cluster-id");
+    integration::until("the membership", integration::cluster::PATIENCE, || file.exists().then_some(()));
+    drop((first, second));
+    lose_volume();
+
+    let refused = start(&[]).expect_err("the node was in a cluster of two");
+    assert!(refused.stderr.contains("--override klamm.cluster.auto.create=true"), "{refused:?}");
+    let alone = start(&["--override=klamm.cluster.auto.create=true"]).expect("a new cluster");
+    integration::until("its end", integration::cluster::PATIENCE, || (!file.exists()).then_some(()));
+    drop(alone);
+    lose_volume();
+    drop(start(&[]).expect("a single node starts empty at any time"));
+}
+
+#[test]
+fn internal_topics_grow_to_three_replicas_unless_their_factor_is_set() {
+    let first = Klamm::spawn(&[
+        "--override=offsets.topic.num.partitions=2",
+        "--override=transaction.state.log.num.partitions=1",
+        "--override=transaction.state.log.replication.factor=1",
+    ]);
+    let routes = Routes::new(vec![first.bootstrap().to_owned()]);
+    let in_sync =
+        |topic| Some(routes.partitions(topic)?.iter().map(|one| one.in_sync.len()).collect::<Vec<_>>());
+    let await_in_sync = |topic, expected: &[usize]| {
+        integration::until(topic, integration::cluster::PATIENCE, || {
+            (in_sync(topic)? == expected).then_some(())
+        });
+    };
+    await_in_sync("__consumer_offsets", &[1, 1]);
+    await_in_sync("__transaction_state", &[1]);
+
+    let _others = [2, 3, 4].map(|_| Klamm::spawn(&["--join", first.bootstrap()]));
+    await_in_sync("__consumer_offsets", &[3, 3]);
+    assert_eq!(in_sync("__transaction_state"), Some(vec![1]));
+}

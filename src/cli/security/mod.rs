@@ -11,6 +11,7 @@ use super::secrets::Secrets;
 use super::users::{self, User};
 use super::{Arguments, Environment, NodeOptions, logins};
 use crate::cli::http;
+use klamm_base::text::RedactedUrl;
 use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
 use klamm_config::key::ConfigError;
@@ -331,10 +332,16 @@ pub(super) fn check_inter_broker(config: &BrokerConfig, listeners: &[Listener]) 
 pub async fn denied(address: &str, authority: Option<&Path>) -> Result<String, ConfigError> {
     let scheme = if address.contains("://") { "" } else { "http://" };
     let text = http::get(&format!("{scheme}{}/denied", address.trim_end_matches('/')), authority).await;
-    let host = address.rsplit('@').next().unwrap_or_default();
+    let host = RedactedUrl(address);
     text.map_err(|error| {
         let is_unknown = authority.is_none() && error.to_string().contains("UnknownIssuer");
-        let fix = if is_unknown { ": pass the CA that signed it with --ca FILE" } else { "" };
+        let fix = if is_unknown {
+            ": pass the CA that signed it with --ca FILE"
+        } else if error.contains("401") {
+            ": log in with klamm denied USER:PASSWORD@HOST:PORT"
+        } else {
+            ""
+        };
         ConfigError(format!("cannot query {host}: {error}{fix}"))
     })
 }

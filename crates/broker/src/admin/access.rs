@@ -37,7 +37,7 @@ use klamm_server::node::security::listener::ListenerSecurity;
 pub(super) enum Permission {
     /// None: the probes of a supervisor have no user.
     Open,
-    /// DESCRIBE on the cluster where users have passwords. Otherwise none, as few scrapers can log in by other means.
+    /// DESCRIBE on the cluster, if a listener has a login.
     Monitor,
     /// An operation on the cluster.
     Cluster(Operation),
@@ -58,6 +58,8 @@ pub(crate) struct HttpUsers {
     pub(crate) tokens_need_certificate: bool,
     /// True if some listener authenticates its clients, by whatever means.
     pub(crate) is_secured: bool,
+    /// True if the operator has waived the login of [`Permission::Monitor`].
+    pub(crate) has_open_metrics: bool,
 }
 
 /// Client of a connection.
@@ -143,7 +145,9 @@ impl HttpUsers {
     /// The check of a remote client.
     fn check(&self, permission: Permission) -> Check {
         match permission {
-            Permission::Monitor if self.passwords.is_some() => Check::Login(Operation::Describe),
+            Permission::Monitor if self.is_secured && !self.has_open_metrics => {
+                Check::Login(Operation::Describe)
+            }
             Permission::Open | Permission::Monitor => Check::None,
             Permission::Cluster(operation) if self.is_secured => Check::Login(operation),
             Permission::Cluster(operation) => Check::Anonymous(operation),
@@ -165,8 +169,8 @@ impl HttpUsers {
         let means: Vec<_> =
             means.iter().filter(|(listener, _)| listener.is_some()).map(|(_, name)| *name).collect();
         if means.is_empty() {
-            return "nothing, as no listener has credentials that HTTP can carry: use localhost on the broker's machine, \
-                    with klamm.http.trust.loopback=true"
+            return "nothing, as no listener has credentials that HTTP can carry: set klamm.http.trust.loopback=true and use \
+                    localhost, or klamm.http.metrics.allow.anonymous=true for /metrics"
                 .to_owned();
         }
         means.join(" or ")
@@ -361,9 +365,6 @@ impl RouteGuard {
 
         let has_login = matches!(check, Check::Login(_));
         if hosts.admit(route, has_login, client, parts)? == Trust::Local {
-            if has_login {
-                hosts.warn_of_skipped_login(self.path);
-            }
             return if route == Route::Metrics { anonymous() } else { Ok(Caller::Node) };
         }
 
@@ -446,12 +447,16 @@ mod tests {
         let open = HttpUsers::default();
         let passwords = HttpUsers { passwords: listener(), is_secured: true, ..HttpUsers::default() };
         let kerberos = HttpUsers { is_secured: true, ..HttpUsers::default() };
+        let scraped = HttpUsers { is_secured: true, has_open_metrics: true, ..HttpUsers::default() };
         let none = Check::None;
         let (describe, all) = (Check::Login(Operation::Describe), Check::Login(Operation::All));
         let anonymous = Check::Anonymous(Operation::All);
-        for (users, expected) in
-            [(&open, [none, anonymous]), (&passwords, [describe, all]), (&kerberos, [none, all])]
-        {
+        for (users, expected) in [
+            (&open, [none, anonymous]),
+            (&passwords, [describe, all]),
+            (&kerberos, [describe, all]),
+            (&scraped, [none, all]),
+        ] {
             let check = |permission| users.check(permission);
             assert_eq!(check(Permission::Open), none);
             let checks = [Permission::Monitor, Permission::Cluster(Operation::All)].map(check);

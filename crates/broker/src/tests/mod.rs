@@ -7,6 +7,7 @@ mod directory;
 mod grants;
 mod node;
 mod offset;
+mod protection;
 mod registry;
 mod replica;
 mod share;

@@ -23,6 +23,9 @@ pub const MIN_ISR_OF_FILES: &str = "klamm.min.insync.replicas.of.files";
 /// to clients.
 pub const GRANTED: &str = "klamm.granted.";
 
+/// Prefix of the internal cluster-wide keys with the TLS, logins and ACLs that each node has had.
+pub const PROTECTION: &str = "klamm.protection.";
+
 /// Internal cluster-wide key with the time of the newest complete backup, in milliseconds.
 pub const LAST_BACKUP: &str = "klamm.backup.timestamp.ms";
 
@@ -56,6 +59,7 @@ pub fn is_restored(cluster: &BTreeMap<String, String>, name: &str) -> bool {
 /// True for the cluster-wide keys that are state and not configuration. They are not shown to clients.
 pub fn is_state(name: &str) -> bool {
     name.starts_with(GRANTED)
+        || name.starts_with(PROTECTION)
         || name.starts_with(RESTORED)
         || [LAST_BACKUP, FIRST_BACKUP_ATTEMPT, BACKUP_DAMAGE, LINEAGE, UNCLEAN_ELECTIONS].contains(&name)
 }

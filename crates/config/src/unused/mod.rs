@@ -37,6 +37,19 @@ pub fn covers(name: &str) -> bool {
     Parts::of(name).is_some()
 }
 
+/// True for a setting of TLS, logins or ACLs.
+pub fn is_for_security(key: &str, value: &str) -> bool {
+    let parts = ["ssl.", "sasl.", "authorizer.", "super.users", crate::security::ALLOW_EVERYONE];
+    let is_secured = |item: &str| {
+        item.trim()
+            .split_once(':')
+            .is_some_and(|(name, protocol)| name != protocol && protocol != "PLAINTEXT")
+    };
+    parts.iter().any(|part| key.contains(part))
+        || key.contains("listener") && ["SSL:/", "SASL_PLAINTEXT:/"].iter().any(|part| value.contains(part))
+        || key == "listener.security.protocol.map" && value.split(',').any(is_secured)
+}
+
 /// Returns the warnings for the keys that the user wrote.
 ///
 /// # Errors

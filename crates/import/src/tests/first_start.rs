@@ -1,14 +1,12 @@
 //! The configuration of the first start, and a variable that is left over.
 
-use std::fs::File;
 use std::path::Path;
-use std::time::UNIX_EPOCH;
 
 use super::kafka::{Kafka, plain, topic_config};
 use crate::first_start::{check, finish};
 use crate::startup::{ImportRequest, leftover, prepare};
 use klamm_config::BrokerConfig;
-use klamm_records::metadata_record::{AccessControlEntryRecord, ConfigRecord};
+use klamm_records::metadata_record::ConfigRecord;
 
 const DAY_MS: i64 = 86_400_000;
 const KAFKAS: (&str, &str) = ("process.roles", "broker,controller");
@@ -19,7 +17,7 @@ fn config(pairs: &[(&str, &str)]) -> BrokerConfig {
 }
 
 fn start(data: &Path, pairs: &[(&str, &str)]) -> Result<String, String> {
-    check(data, &config(pairs), false, 0).map(|warnings| warnings.concat()).map_err(|error| error.to_string())
+    check(data, &config(pairs), 0).map(|warnings| warnings.concat()).map_err(|error| error.to_string())
 }
 
 fn first_start(kafka: &Kafka, pairs: &[(&str, &str)]) -> Result<String, String> {
@@ -48,10 +46,8 @@ fn deleting_what_kafka_kept_needs_a_setting_once() {
 }
 
 #[test]
-fn a_configuration_that_may_be_kafkas_is_refused_only_if_the_files_are_old_too() {
+fn a_configuration_that_may_be_kafkas_is_refused_too() {
     let kafka = with_records_of_age(30);
-    assert!(first_start(&kafka, &[KAFKAS]).unwrap().contains("that Apache Kafka kept"));
-    File::open(kafka.path("t-0/00000000000000000000.log")).unwrap().set_modified(UNIX_EPOCH).unwrap();
     assert!(first_start(&kafka, &[KAFKAS]).unwrap_err().contains("that Apache Kafka kept"));
     assert_eq!(first_start(&kafka, &[KAFKAS, ("log.cleanup.policy", "compact")]).unwrap(), "");
 }
@@ -73,34 +69,9 @@ fn records_that_the_default_or_the_metadata_explains_need_no_setting() {
 }
 
 #[test]
-fn imported_acls_are_not_dropped_silently() {
-    let mut kafka = Kafka::new();
-    let acl = AccessControlEntryRecord {
-        id: uuid::Uuid::from_u128(9),
-        resource_type: 2,
-        resource_name: "t".to_owned(),
-        pattern_type: 3,
-        principal: "User:alice".to_owned(),
-        host: "*".to_owned(),
-        operation: 3,
-        permission_type: 3,
-        ..Default::default()
-    };
-    kafka.append_metadata(acl.into());
-    let (data, problem) = (kafka.import().unwrap().directory, "no authorizer enforces the 1 imported");
-    assert!(start(&data, &[]).unwrap_err().contains(problem));
-    assert!(check(&data, &config(&[]), true, 0).unwrap().concat().contains(problem));
-    assert!(first_start(&kafka, &[KAFKAS]).unwrap().contains(problem));
-    for class in ["", klamm_config::security::AUTHORIZER] {
-        assert!(!first_start(&kafka, &[("authorizer.class.name", class)]).unwrap().contains(problem));
-    }
-}
-
-#[test]
 fn an_old_copy_is_reported_with_its_date() {
     let kafka = with_records_of_age(1);
-    let on =
-        |day| check(&kafka.import().unwrap().directory, &config(&[KAFKAS]), false, day * DAY_MS).unwrap();
+    let on = |day| check(&kafka.import().unwrap().directory, &config(&[KAFKAS]), day * DAY_MS).unwrap();
     assert!(on(2).is_empty());
     assert!(on(3).concat().contains("stopped at 1970-01-02"));
 }

@@ -71,8 +71,8 @@ impl QuorumCore {
         }
     }
 
-    /// True for a voter of `controller.quorum.voters` with an empty log. Such a voter founds a cluster only if no other voter objects
-    /// within an election timeout: that one may have the data.
+    /// True for a voter of `controller.quorum.voters` with an empty log. Such a voter founds a cluster only if all others agree, as one
+    /// may have the data. With `founds_by_majority`, it suffices that none objects within an election timeout.
     pub(super) fn is_empty_fixed_voter(&self) -> bool {
         self.log.end == 0 && self.is_voter() && !self.membership.can_change()
     }

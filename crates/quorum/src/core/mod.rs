@@ -106,6 +106,8 @@ pub struct RaftConfig {
     pub bootstrap: Vec<(String, u16)>,
     /// Voters of a new cluster.
     pub initial_voters: InitialVoters,
+    /// True if a majority of empty fixed voters may found a cluster. Otherwise all must take part: a silent one may have the data.
+    pub founds_by_majority: bool,
     /// Timeouts and limits.
     pub timing: RaftTiming,
     /// Seed of the random timeouts.

@@ -77,7 +77,9 @@ impl QuorumCore {
 
         if election_at_ms <= self.now_ms && !self.stopping {
             // An empty fixed voter has waited for objections.
-            if matches!(&self.role, RaftRole::Prospective(role) if role.tally.is_won()) {
+            if self.config.founds_by_majority
+                && matches!(&self.role, RaftRole::Prospective(role) if role.tally.is_won())
+            {
                 self.become_candidate();
             }
             // This does nothing once the node is a candidate.

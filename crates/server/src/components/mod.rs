@@ -25,7 +25,7 @@ use crate::node::security::{authorizer, outbound, token_keys};
 use crate::node::{BrokerHandles, StartError, quotas};
 use crate::telemetry::ClientTelemetry;
 use coordinators::{ShareComponents, TransactionComponents};
-use klamm_base::clock::{Clock, VirtualClock};
+use klamm_base::clock::{Clock, ClockComparison, VirtualClock};
 use klamm_base::metrics::BrokerMetrics;
 use klamm_client::{Address, ControllerChannel, PeerOptions};
 use klamm_config::BrokerConfig;
@@ -87,6 +87,9 @@ async fn open_in_order(
         start_backups,
     } = environment;
 
+    if !virtual_clock.is_adjustable() {
+        virtual_clock.set_comparison(ClockComparison::Unknown);
+    }
     let logs = LogManager::open(store.clone(), virtual_clock, log_settings(config))?;
     let backups = start_backups(Arc::clone(&logs), clock.clone());
     if is_rewound {
@@ -175,6 +178,7 @@ async fn open_in_order(
         is_seeding: false.into(),
         withdrawal: Default::default(),
         caught_up: SetOnce::new(),
+        clocks_compared: SetOnce::new(),
         stopping,
     });
 

@@ -6,7 +6,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::api::local::OwnController;
 use crate::node::BrokerHandles;
-use crate::node::cluster::{broker_checks, controllers, leaderless};
+use crate::node::cluster::{broker_checks, clocks, controllers, leaderless};
 use klamm_client::{ControllerChannel, PeerOptions};
 use klamm_config::BrokerConfig;
 use klamm_config::cluster::Controllers;
@@ -53,15 +53,16 @@ fn spawn_until_stopping(
 }
 
 /// Spawns a task that deletes data. It waits for the metadata, without which every log has the default configuration:
-/// no compaction, no tiering, and a retention of seven days.
+/// no compaction, no tiering, and a retention of seven days. It also waits for the comparison of the clocks.
 fn spawn_cleanup(
-    handles: &BrokerHandles,
+    handles: &Arc<BrokerHandles>,
     tasks: &TaskTracker,
     cleanup: impl Future<Output = ()> + Send + 'static,
 ) {
-    let metadata = Arc::clone(&handles.metadata);
+    let broker = Arc::clone(handles);
     spawn_until_stopping(handles, tasks, async move {
-        metadata.caught_up().await;
+        broker.metadata.caught_up().await;
+        broker.clocks_compared.wait().await;
         cleanup.await;
     });
 }
@@ -87,6 +88,20 @@ pub fn run_retention(handles: &Arc<BrokerHandles>, config: &BrokerConfig, tasks:
 /// Checks whether registered brokers are still running, when this node becomes the active controller.
 pub fn run_broker_checks(handles: &Arc<BrokerHandles>, tasks: &TaskTracker) {
     spawn_until_stopping(handles, tasks, broker_checks::run(Arc::clone(handles)));
+}
+
+/// Adds replicas to internal topics as brokers join.
+pub fn run_topic_growth(handles: &Arc<BrokerHandles>, tasks: &TaskTracker) {
+    spawn_until_stopping(handles, tasks, crate::node::cluster::growth::run(Arc::clone(handles)));
+}
+
+/// Compares this node's clock with those of the others. The nodes of the lab share one.
+pub fn run_clock_comparison(handles: &Arc<BrokerHandles>, tasks: &TaskTracker) {
+    if handles.logs.clock().is_adjustable() {
+        let _ = handles.clocks_compared.set(());
+    } else {
+        spawn_until_stopping(handles, tasks, clocks::run(Arc::clone(handles)));
+    }
 }
 
 pub fn run_cleaner(handles: &Arc<BrokerHandles>, tasks: &TaskTracker) {

@@ -15,13 +15,13 @@ use super::cluster::peers::BrokerPeers;
 use super::cluster::streams_topics::StreamsTopics;
 use super::coordinators::producer_ids::ProducerIdManager;
 use super::coordinators::verification::TransactionVerifier;
-use super::disk_watch::BrokerWithdrawal;
 use super::fetch_bounds::FetchBounds;
 use super::fetch_session::FetchSessions;
 use super::schemas::NodeSchemaRegistry;
 use super::security::access::NodeAuthorizer;
 use super::security::certificates::NodeCertificates;
 use super::security::logins::SharedLoginState;
+use super::withdrawal::BrokerWithdrawal;
 use crate::faults::FaultInjector;
 use crate::logging::LogLevels;
 use crate::quota::NodeQuotas;
@@ -97,7 +97,7 @@ pub struct BrokerHandles {
     pub schemas: NodeSchemaRegistry,
     /// True until the seed of the start is applied.
     pub is_seeding: AtomicBool,
-    /// Whether the broker leaves its partitions and clients to others, because it cannot apply metadata.
+    /// Whether the broker leaves its partitions and clients to others, because its metadata is outdated.
     pub(crate) withdrawal: watch::Sender<BrokerWithdrawal>,
     /// Checkpoints of running backups.
     pub(crate) backups: Box<dyn BackupService>,
@@ -108,6 +108,8 @@ pub struct BrokerHandles {
     /// Set once the broker has loaded the metadata up to its own registration. Clients are not served before: they would
     /// be told that their topics do not exist.
     pub caught_up: SetOnce<()>,
+    /// Set after the first attempt to [compare the clocks](super::cluster::clocks), which follows the loading of the metadata.
+    pub(crate) clocks_compared: SetOnce<()>,
     /// Cancelled when the broker stops. Requests that wait for an event then respond with what they have.
     pub stopping: CancellationToken,
 }

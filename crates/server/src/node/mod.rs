@@ -7,7 +7,6 @@ pub(crate) mod activity;
 pub mod backup;
 pub mod cluster;
 pub(crate) mod coordinators;
-pub mod disk_watch;
 pub(crate) mod end_offsets;
 pub(crate) mod failure_log;
 pub(crate) mod fetch_bounds;
@@ -27,6 +26,7 @@ pub(crate) mod share_offsets;
 mod start_error;
 pub mod upkeep;
 pub(crate) mod wire_text;
+pub mod withdrawal;
 
 pub use handles::BrokerHandles;
 pub use service::ServiceNotifier;

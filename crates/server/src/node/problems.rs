@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 
 use indicatif::HumanBytes;
 
-use super::cluster::{listener_names, vote};
+use super::cluster::{clocks, listener_names, vote};
 use super::{BrokerHandles, lag};
 use klamm_activity::Problem;
 use klamm_activity::positions::{STUCK_PROBLEM_MS, TopicLag};
@@ -14,10 +14,7 @@ use klamm_activity::problems::{ClassifiedProblem, Names, PartitionProblems, Prob
 use klamm_activity::text::{self, sentence};
 use klamm_base::platform;
 use klamm_base::types::datetime::format_iso;
-use klamm_base::types::{
-    CLUSTER_METADATA_TOPIC_ID, CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC,
-    TimestampMs,
-};
+use klamm_base::types::{CLUSTER_METADATA_TOPIC_ID, TimestampMs};
 use klamm_config::dynamic::{BACKUP_DAMAGE, RELEASE_RETENTION, RETENTION_HOLD, UNCLEAN_ELECTIONS};
 use klamm_config::listener::host_port;
 use klamm_config::topic::is_restoring;
@@ -299,7 +296,8 @@ fn stuck_groups(broker: &BrokerHandles, sees: VisibilityCheck<'_>) -> Option<Cla
     Some(ProblemKind::StuckGroup.found(cause, fix))
 }
 
-const FULL_DISK_FIX: &str = "Enlarge the disk. Deleting topics or lowering their `retention.ms` or `retention.bytes` also frees \
+const FULL_DISK_FIX: &str = "Enlarge the disk. Compacted topics are cleaned now, unless `min.compaction.lag.ms` prevents it. \
+                             Deleting topics or lowering their `retention.ms` or `retention.bytes` also frees \
                              space, but removes records permanently, whether or not they were consumed.";
 
 fn store_failure(health: &StoreHealth) -> ClassifiedProblem {
@@ -432,13 +430,18 @@ fn add_membership_problems(broker: &BrokerHandles, problems: &mut Vec<Classified
     }
 
     problems.extend(vote::missing(broker));
+    problems.extend(clocks::problem(broker));
     problems.extend(broker.activity.unreachable.lock().clone());
 
     let failed = broker.replicas.followers().failed;
     if failed > 0 {
         problems.push(ProblemKind::FailedFollowers.found(
             format!("Replication to this node fails for {failed} of its partitions."),
-            "The node's log names the partitions and the errors. Check that it can reach their leaders.",
+            if broker.logs.store().health().borrow().accepts_records() {
+                "The node's log names the partitions and the errors. Check that it can reach their leaders."
+            } else {
+                "It resumes once the node's disk accepts records."
+            },
         ));
     }
 
@@ -451,7 +454,7 @@ fn add_membership_problems(broker: &BrokerHandles, problems: &mut Vec<Classified
     }
 }
 
-/// Internal topics that were created before the other brokers joined.
+/// Internal topics whose replication factor is set too low, or that cannot grow.
 fn few_replicas(broker: &BrokerHandles) -> Option<ClassifiedProblem> {
     let config = broker.metadata.broker_config();
     let image = broker.metadata.image();
@@ -459,14 +462,8 @@ fn few_replicas(broker: &BrokerHandles) -> Option<ClassifiedProblem> {
         spread_replicas(&image, &config).or(usize::try_from(config.default_replication_factor).ok())?;
     let replicas_min = default_replicas.min(3).min(image.brokers.len());
 
-    let names = [
-        CONSUMER_OFFSETS_TOPIC,
-        TRANSACTION_STATE_TOPIC,
-        SHARE_GROUP_STATE_TOPIC,
-        klamm_registry::TOPIC,
-        klamm_log::REMOTE_METADATA_TOPIC,
-    ];
-    let topics = names.into_iter().filter_map(|name| image.topics.get(name));
+    let topics =
+        super::cluster::growth::INTERNAL_TOPICS.into_iter().filter_map(|(name, _)| image.topics.get(name));
     let count = topics
         .filter(|topic| topic.partitions().any(|(_, partition)| partition.replicas.len() < replicas_min))
         .count();
@@ -521,7 +518,7 @@ fn unenforcing_controller(broker: &BrokerHandles, image: &MetadataImage) -> Opti
     controller.finding()
 }
 
-pub(super) fn unenforced_acls(broker: &BrokerHandles) -> Option<ClassifiedProblem> {
+fn unenforced_acls(broker: &BrokerHandles) -> Option<ClassifiedProblem> {
     if broker.access.is_some() || broker.metadata.image().security.acls_with_ids().next().is_none() {
         return None;
     }

@@ -1,9 +1,10 @@
 //! Records `klamm.replication.auto` for the whole cluster. Its first node has no `--join`, and may be the controller.
 
 use super::BrokerHandles;
-use super::security::grants::requests::alter_internal_cluster_keys;
+use crate::node::cluster::own_requests;
 use klamm_config::cluster::AUTO_REPLICATION;
 use klamm_config::dynamic::ConfigOp;
+use klamm_metadata::ConfigResource;
 
 /// Time for the request, which may have to outlast an election.
 const TIMEOUT_MS: i64 = 15_000;
@@ -16,7 +17,7 @@ pub async fn record(broker: &BrokerHandles) {
     }
 
     let change = (AUTO_REPLICATION.to_owned(), ConfigOp::Set("true".to_owned()));
-    match alter_internal_cluster_keys(broker, &[change], TIMEOUT_MS).await {
+    match own_requests::alter_configs(broker, ConfigResource::cluster(), &[change], TIMEOUT_MS).await {
         Ok(()) => {
             let advice = "for existing and internal topics, run klamm rebalance --replication-factor 3 once three nodes run";
             tracing::info!(advice, "new topics get up to three replicas by default");

@@ -33,6 +33,7 @@ pub(super) fn core(
         listener: LISTENER.to_owned(),
         bootstrap: others,
         initial_voters,
+        founds_by_majority: false,
         timing: settings.timing.clone(),
         seed,
     };

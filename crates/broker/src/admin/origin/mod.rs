@@ -13,7 +13,6 @@
 mod tests;
 
 use std::net::IpAddr;
-use std::sync::Once;
 
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
@@ -68,8 +67,6 @@ pub(crate) struct Hosts {
     pub(crate) names: Vec<String>,
     /// False if no client is [local](Trust::Local). A proxy or tunnel need not leave a sign, so only the operator knows.
     pub(crate) trusts_loopback: bool,
-    /// Guards the warning that a local client has skipped a login. `None` if the operator has set the key.
-    pub(crate) skipped_login: Option<Once>,
 }
 
 impl Hosts {
@@ -104,20 +101,6 @@ impl Hosts {
         let is_scrape = route == Route::Metrics && !is_browser;
         let is_local = client.is_local && !is_proxied(parts) && (host == HostKind::Loopback || is_scrape);
         Ok(if is_local && self.trusts_loopback { Trust::Local } else { Trust::Remote })
-    }
-
-    /// Warns once that a request was served without the login that other machines need.
-    pub(super) fn warn_of_skipped_login(&self, path: &str) {
-        let Some(once) = &self.skipped_login else { return };
-        once.call_once(|| {
-            let fix = "set klamm.http.trust.loopback=false to require logins, or =true to accept this";
-            tracing::warn!(
-                path,
-                fix,
-                "served a local HTTP client without a login: clients of a proxy or tunnel on this machine can get the \
-                 same access"
-            );
-        });
     }
 
     fn classify(&self, value: &str) -> HostKind {

@@ -40,7 +40,7 @@ fn client(is_local: bool) -> HttpPeer {
 
 /// Outcomes for all [`ROUTES`].
 fn outcomes(has_login: bool, client: &HttpPeer, parts: &Parts) -> [Outcome; 5] {
-    let hosts = Hosts { names: vec!["kafka".to_owned()], trusts_loopback: true, skipped_login: None };
+    let hosts = Hosts { names: vec!["kafka".to_owned()], trusts_loopback: true };
     ROUTES.map(|route| hosts.admit(route, has_login, client, parts).map_err(|(status, _)| status.as_u16()))
 }
 

@@ -294,6 +294,25 @@ fn empty_fixed_voters_found_no_cluster_beside_one_that_has_data() {
 }
 
 #[test]
+fn empty_fixed_voters_found_a_cluster_without_a_silent_one_only_if_asked() {
+    let fixed = InitialVoters::Fixed(Voters::fixed("C", (1..=3).map(|id| (id.into(), "h".to_owned(), id))));
+    let two = || World::with(&[1, 2].map(|id| (id, fixed.clone())));
+    let has_leader = |world: &World| world.leader().is_some();
+
+    let mut world = two();
+    assert!(!world.run_until(30_000, has_leader));
+    world.add(3, fixed.clone());
+    assert!(world.run_until(10_000, World::agrees));
+
+    let mut world = two();
+    for id in [1, 2] {
+        world.nodes.get_mut(&id).unwrap().config.founds_by_majority = true;
+        world.start(id);
+    }
+    assert!(world.run_until(30_000, has_leader));
+}
+
+#[test]
 fn the_upgrade_of_kraft_version_writes_fixed_voters_to_the_log() {
     let addresses = |id: NodeId| (id, "h".to_owned(), u16::try_from(id).unwrap());
     let fixed = Voters::fixed("C", (1..=3).map(addresses));

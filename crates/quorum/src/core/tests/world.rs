@@ -146,6 +146,7 @@ impl World {
             listener: "C".to_owned(),
             bootstrap: Vec::new(),
             initial_voters,
+            founds_by_majority: false,
             timing: RaftTiming::default(),
             seed: u64::from(id.unsigned_abs()),
         };

@@ -10,7 +10,7 @@ use klamm_activity::explain::request::{Failed, explain, is_denial, is_routine};
 use klamm_activity::refusals::RefusalSubject;
 use klamm_activity::text;
 use klamm_base::error::{self, ErrorCode};
-use klamm_base::process::shell;
+use klamm_base::process::shell::ShellCommand;
 use klamm_metadata::{ConfigResource, ResourceType as ConfigType};
 use klamm_protocol::header::{RequestHeader, decode_response_header};
 use klamm_protocol::messages::Body as _;
@@ -198,8 +198,8 @@ impl RequestContext {
             "No command is suggested, as a name contains a backtick.".to_owned()
         } else if let Some(options) = advice.strip_prefix("kafka-acls ") {
             format!(
-                "To allow it: `klamm acls --bootstrap-server {} {options}`.",
-                shell::word(&self.bootstrap_server())
+                "To allow it: `{} {options}`.",
+                ShellCommand::new("klamm acls").option("--bootstrap-server", self.bootstrap_server())
             )
         } else {
             format!("There is {advice}.")

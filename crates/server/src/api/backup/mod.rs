@@ -10,11 +10,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::context::RequestContext;
+use crate::node::cluster::own_requests;
 use crate::node::failure_log::ClientFailureKind;
-use crate::node::security::grants::requests::alter_internal_cluster_keys;
 use access::refusal_without_authorizer;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::dynamic::ConfigOp;
+use klamm_metadata::ConfigResource;
 use klamm_security::acl::{CLUSTER, Operation, Permission, ResourceType};
 use klamm_security::authorizer::{DecisionReason, Requester};
 
@@ -33,7 +34,7 @@ pub(super) async fn serve(context: &RequestContext, field: &[u8]) -> Result<Byte
     let broker = &context.broker;
     if let Some((key, age_ms)) = broker.backups.reported_event(field, &broker.metadata.image()) {
         let change = (key.to_owned(), ConfigOp::Set((broker.clock.now_ms() - age_ms).to_string()));
-        alter_internal_cluster_keys(broker, &[change], RECORD_TIMEOUT_MS).await?;
+        own_requests::alter_configs(broker, ConfigResource::cluster(), &[change], RECORD_TIMEOUT_MS).await?;
     }
 
     let has_registry = broker.schemas.url.get().is_some();

@@ -4,7 +4,7 @@
 //! - A request in an unknown version gets a response in version 0 with UNSUPPORTED_VERSION and the versions of this
 //!   API, so that the client can retry.
 //! - Since version 5 a client says which node it means, and gets REBOOTSTRAP_REQUIRED from another one (KIP-1242).
-//! - A tagged field of klamm's own requests an [`impersonation`].
+//! - A tagged field of klamm's own requests an [`impersonation`], and another one the time of this node's [clock](clocks).
 //! - With `--kafka-version`, clients see only what that [release](crate::api::release) has.
 //! - The response header has version 0 in all versions.
 //! - Version 3 omits supported features with a minimum level of 0, which its clients would reject (KAFKA-17011).
@@ -17,12 +17,14 @@ use crate::api::context::{Disconnect, RequestContext};
 use crate::api::release::offered;
 use crate::api::response::{EncodedResponse, ResponseFuture};
 use crate::api::{advertised, impersonation};
+use crate::node::cluster::clocks;
 use klamm_base::error::ErrorCode;
 use klamm_client::impersonation::TAG;
 use klamm_config::kafka_version::Release;
 use klamm_config::listener::ListenerKind;
 use klamm_protocol::header::RequestHeader;
 use klamm_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
+use klamm_protocol::tags::CLOCK;
 use klamm_records::features::KRAFT_VERSION;
 
 pub(in crate::api) const KEY: i16 = 18;
@@ -63,6 +65,9 @@ pub(in crate::api) async fn handle(
     let apis = served.filter_map(|api| api_version(api, release));
     let mut response = ApiVersionsResponse::default().with_api_keys(apis.collect());
 
+    if request.unknown_tagged_fields.contains_key(&CLOCK.into()) {
+        response.unknown_tagged_fields.insert(CLOCK.into(), clocks::answer(&context.broker));
+    }
     match impersonation::begin(context, &request) {
         Ok(echo) => response.unknown_tagged_fields.extend(echo.map(|field| (TAG.into(), field))),
         Err(code) => return Ok(ApiVersionsResponse::default().with_error_code(code.code())),

@@ -1,7 +1,7 @@
 //! DeleteRecords (21): advances the start of a partition's log, and returns the new log start offset.
 //!
 //! - The response is sent once all live replicas have the new start offset, or has REQUEST_TIMED_OUT with the
-//!   lowest one. It does not wait for offline replicas.
+//!   lowest one.
 //! - Offset -1 means the high watermark; an offset above it is OFFSET_OUT_OF_RANGE.
 //! - Internal topics, and topics with compaction but without deletion, are rejected.
 

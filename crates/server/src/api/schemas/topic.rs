@@ -60,6 +60,6 @@ pub(in crate::api) fn check_keys(batch: &Bytes) -> Result<(), AppendError> {
     let Some(records) = readable_records(batch)? else { return Ok(()) };
     check_each_record(batch, &records, |record| {
         check_key(record.key)
-            .map_err(|error| format!("{TOPIC} accepts only records of a schema registry, but {error}."))
+            .map_err(|error| format!("{TOPIC} accepts only records of a schema registry: {error}."))
     })
 }

@@ -18,7 +18,7 @@ use klamm_metadata::command::{NewTopic, PartitionQuota};
 const VERSION: i16 = 7;
 /// Default number of replicas and min.insync.replicas of coordinator topics, limited by the number of brokers.
 /// Kafka has the same defaults, but does not lower them.
-const DEFAULT_REPLICAS: usize = 3;
+pub(super) const DEFAULT_REPLICAS: usize = 3;
 const DEFAULT_MIN_ISR: i32 = 2;
 /// Time that this broker waits for the metadata of a topic that another node created.
 const METADATA_TIMEOUT_MS: i64 = 5_000;
@@ -57,9 +57,6 @@ pub(crate) async fn create_named(
     let config = broker.metadata.broker_config();
     let brokers = broker.metadata.expected_brokers();
     let topics: Vec<NewTopic> = names.iter().map(|name| topic(&config, brokers, name)).collect();
-    for topic in &topics {
-        broker.metadata.warn_of_few_replicas(&topic.name, topic.replication_factor);
-    }
 
     let address = creator.client.as_ref().map_or(Ipv4Addr::UNSPECIFIED.into(), |client| client.address);
     let results = create_by(broker, topics, creator).await;

@@ -12,6 +12,7 @@ use super::discovery;
 use crate::node::BrokerHandles;
 use klamm_base::clock::MonotonicMs;
 use klamm_base::error::StorageError;
+use klamm_base::process::shell::ShellCommand;
 
 /// Time for which a call of the other cluster counts. Its leader repeats it every second or so.
 const CALLED_MS: i64 = 10_000;
@@ -64,14 +65,16 @@ impl BrokerHandles {
     /// Notes that a controller of another cluster, at the address `caller`, takes this node for one of its voters.
     pub(crate) fn note_foreign_call(&self, cluster_id: Option<&str>, voter: i32, caller: Option<String>) {
         let cluster_id = cluster_id.unwrap_or_default().escape_debug();
-        let caller = caller.as_deref().unwrap_or("HOST:PORT").escape_debug();
+        let join = ShellCommand::new("klamm")
+            .option("--join", caller.as_deref().unwrap_or("HOST:PORT"))
+            .literal("--override node.id=ID");
 
         // The id may not be this node's: the caller tries every bootstrap server for a voter that is down.
         if voter >= 0 && (self.is_single() || self.is_new()) {
             self.refuse_clients(&format!(
                 "the running cluster {cluster_id} expects one of its nodes at this address. To serve this node's data, use \
-                 another address, or stop that cluster, which may be empty. To rejoin it, keep this directory, and start with another, empty data directory and --join \
-                 {caller} --override node.id=ID, with the id that this node had"
+                 another address, or stop that cluster, which may be empty. To rejoin it, keep this directory, and start with another, empty data directory: \
+                 {join}, with the id that this node had"
 ));
         }
     }

@@ -8,7 +8,7 @@ use tokio_util::task::TaskTracker;
 use super::vote::NodeIdClaim;
 use super::{listener_names, reachability, retirement};
 use crate::node::BrokerHandles;
-use crate::node::{StartError, disk_watch, problems};
+use crate::node::{StartError, withdrawal};
 use klamm_base::clock::{Clock, MonotonicMs};
 use klamm_base::types::NodeId;
 use klamm_client::ControllerChannel;
@@ -40,7 +40,7 @@ pub fn start(
 
     tasks.spawn(stopping.clone().run_until_cancelled_owned(heartbeats));
     tasks.spawn(Arc::clone(&handles.replicas).run_directories(Arc::clone(&handles.controller)));
-    let watching = disk_watch::run(Arc::clone(handles), Arc::clone(&lifecycle));
+    let watching = withdrawal::run(Arc::clone(handles), Arc::clone(&lifecycle));
     tasks.spawn(stopping.clone().run_until_cancelled_owned(watching));
     tasks.spawn(stopping.clone().run_until_cancelled_owned(reachability::run(Arc::clone(handles))));
 
@@ -193,8 +193,7 @@ pub async fn wait_until_unfenced(
     let _ = handles.caught_up.set(());
 
     let endpoints = &handles.metadata.registration().endpoints;
-    let missing = listener_names::missing(&handles.metadata.image(), handles.node_id, endpoints);
-    for finding in missing.into_iter().chain(problems::unenforced_acls(handles)) {
+    if let Some(finding) = listener_names::missing(&handles.metadata.image(), handles.node_id, endpoints) {
         tracing::warn!("{} {}", finding.problem.cause, finding.problem.fix);
     }
 
@@ -209,6 +208,9 @@ pub async fn wait_until_unfenced(
             tracing::warn!("controller does not know all replica directories yet");
         }
     }
+
+    // A leader or coordinator dates what it writes.
+    handles.clocks_compared.wait().await;
 
     lifecycle.set_ready_to_unfence();
     let serves = lifecycle.wait_for_state(BrokerState::Running).await == BrokerState::Running;

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::node::BrokerHandles;
-use klamm_base::process::shell;
+use klamm_base::process::shell::ShellCommand;
 use klamm_registry::TOPIC;
 use klamm_security::acl::{Acl, EVERYBODY, Operation, PatternType, Permission, ResourceType, WILDCARD};
 use klamm_security::authorizer::Acls;
@@ -27,11 +27,11 @@ pub async fn watch(broker: &BrokerHandles) {
         let acls = broker.metadata.image().security.acls().clone();
         let writers = accidental_writers(&acls);
         for principal in writers.difference(&reported).filter(|name| !is_super(name)) {
-            let fix = format!(
-                "name the user's topics instead, or run: klamm acls --add --deny-principal {} --operation Write \
-                 --topic {TOPIC}",
-                shell::word(principal)
-            );
+            let deny = ShellCommand::new("klamm acls --add")
+                .option("--deny-principal", principal)
+                .literal("--operation Write")
+                .option("--topic", TOPIC);
+            let fix = format!("name the user's topics instead, or run: {deny}");
             tracing::warn!(
                 principal = principal.as_str(),
                 fix,

@@ -10,13 +10,14 @@ use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, CreateAclsRequest, DeleteAclsRequest};
 
-use super::requests::{alter_internal_cluster_keys, outcome};
 use super::{hashing, wait_until};
 use crate::node::BrokerHandles;
 use crate::node::cluster::discovery::authorizer_probe;
+use crate::node::cluster::own_requests::{alter_configs, outcome};
 use crate::node::wire_text::text;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::dynamic::ConfigOp;
+use klamm_metadata::ConfigResource;
 use klamm_metadata::MetadataImage;
 use klamm_metadata::granted::{GrantKeyChanges, GrantPlan, HASHES, ITERATIONS, stored_value};
 use klamm_security::acl::Acl;
@@ -99,7 +100,7 @@ async fn store_keys(
         .map(|(key, value)| (key.clone(), value.clone().map_or(ConfigOp::Delete, ConfigOp::Set)))
         .collect();
     let before = handles.metadata.image();
-    alter_internal_cluster_keys(handles, &changes, timeout_ms).await?;
+    alter_configs(handles, ConfigResource::cluster(), &changes, timeout_ms).await?;
 
     // A node that starts at the same time may overwrite a key.
     wait_until(handles, timeout_ms, |image| {

@@ -11,15 +11,17 @@ pub(crate) mod requests;
 
 use std::sync::Arc;
 
+use super::level::{Safeguard, refuse_lowering};
 use crate::node::BrokerHandles;
+use crate::node::cluster::own_requests;
 use klamm_base::error::{ApiError, ErrorCode};
 use klamm_config::ConfigError;
 use klamm_config::dynamic::ConfigOp;
-use klamm_metadata::MetadataImage;
 use klamm_metadata::controller::acls::NewAcl;
 use klamm_metadata::granted::claims::GrantClaims;
 use klamm_metadata::granted::seed::SeedPlan;
 use klamm_metadata::granted::{self, GrantDeclaration, GrantLedger, GrantNotice, GrantPlan};
+use klamm_metadata::{ConfigResource, MetadataImage};
 use klamm_security::acl::AclParts;
 
 /// Users with their passwords, and ACLs.
@@ -34,9 +36,12 @@ pub struct DeclaredGrants {
 pub async fn store(handles: &BrokerHandles, grants: DeclaredGrants) -> Result<(), ConfigError> {
     let had_claims = GrantClaims::of(&handles.metadata.image()).has_node(handles.node_id);
     let ledger = ledger::read(&handles.data_dir)?;
-    let notices = declare(handles, &grants, &ledger).await.map_err(|error| {
-        ConfigError(format!("cannot store the users and ACLs of --user and --allow: {error}"))
-    })?;
+    let failed =
+        |error| ConfigError(format!("cannot store the users and ACLs of --user and --allow: {error}"));
+    if removes_all_users(handles, &grants, &ledger).await.map_err(failed)? {
+        refuse_lowering(&[Safeguard::Logins].into(), &handles.metadata.broker_config())?;
+    }
+    let notices = declare(handles, &grants, &ledger).await.map_err(failed)?;
     ledger::remove(&handles.data_dir);
 
     for notice in &notices {
@@ -51,12 +56,25 @@ pub async fn store(handles: &BrokerHandles, grants: DeclaredGrants) -> Result<()
     if handles.access.is_some() && has_acls {
         notices::warn_of_other_acls(&grants, &image);
     }
-    if handles.access.is_none() && (has_users || has_acls) && image.security.acls().iter().next().is_some() {
-        tracing::warn!("this node does not enforce the stored ACLs: start it with --allow");
-    }
 
     handles.logins.granted.get_or_init(|| Arc::new(grants.users.into_iter().collect()));
     Ok(())
+}
+
+/// True if the options name no user any more, as when an environment file is missing, and earlier ones would be removed.
+async fn removes_all_users(
+    handles: &BrokerHandles,
+    grants: &DeclaredGrants,
+    ledger: &GrantLedger,
+) -> Result<bool, ApiError> {
+    let image = handles.metadata.image();
+    let has_history = GrantClaims::of(&image).has_node(handles.node_id) || !ledger.credentials.is_empty();
+    if !grants.users.is_empty() || !has_history {
+        return Ok(false);
+    }
+    let declaration = declaration(handles, &image, grants, ledger).await?;
+    let plan = GrantPlan::new(&image, &declaration, &mut rand::rng())?;
+    Ok(plan.credentials.iter().any(|credential| credential.new.is_none()))
 }
 
 /// Adds the users and ACLs that the node's seed has stored to the history.
@@ -66,7 +84,9 @@ pub async fn record_seed(handles: &BrokerHandles, plan: SeedPlan) {
     let timeout_ms = i64::from(handles.metadata.broker_config().initial_broker_registration_timeout_ms);
     let changes: Vec<_> = plan.entries.into_iter().map(|(key, value)| (key, ConfigOp::Set(value))).collect();
     // The seed itself needs fewer permissions, and its ACLs may have locked this node out.
-    if let Err(error) = requests::alter_internal_cluster_keys(handles, &changes, timeout_ms).await {
+    if let Err(error) =
+        own_requests::alter_configs(handles, ConfigResource::cluster(), &changes, timeout_ms).await
+    {
         tracing::warn!(
             %error,
             "cannot record the users and ACLs of --seed, so the next start brings back those that you remove: this node needs \

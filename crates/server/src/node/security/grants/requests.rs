@@ -1,30 +1,15 @@
 //! Requests to the active controller, wherever it is. Each may be repeated.
 
 use kafka_protocol::messages::IncrementalAlterConfigsRequest;
-use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
 
 use crate::node::BrokerHandles;
-use crate::node::wire_text::text;
+use crate::node::cluster::own_requests::no_response;
 use klamm_base::error::{ApiError, ErrorCode};
-use klamm_client::{ClientError, ControllerErrorCode};
-use klamm_config::dynamic::ConfigOp;
+use klamm_client::ControllerErrorCode;
 use klamm_metadata::ConfigResource;
-use klamm_metadata::command::ConfigChange;
 use klamm_metadata::granted::{self, DeclarationReceipt, GrantDeclaration};
 use klamm_protocol::tags::DECLARATION;
-
-fn no_response(error: ClientError) -> ApiError {
-    ApiError::with(ErrorCode::RequestTimedOut, error.to_string())
-}
-
-/// Turns a missing response, or its error code, into an error.
-pub(super) fn outcome(response: Result<impl ControllerErrorCode, ClientError>) -> Result<(), ApiError> {
-    let response = response.map_err(no_response)?;
-    match ErrorCode::try_from_code(response.error_code()) {
-        Some(code) => Err(code.into()),
-        None => Ok(()),
-    }
-}
 
 /// Returns `None` if the controller does not know declarations, or does not take one from this node's principal.
 pub(super) async fn declare(
@@ -65,43 +50,4 @@ pub(super) async fn declare(
 
 pub(crate) fn malformed(error: serde_json::Error) -> ApiError {
     ApiError::with(ErrorCode::InvalidRequest, format!("malformed declaration of users and ACLs: {error}"))
-}
-
-/// Sets and deletes internal keys of the cluster's configuration.
-pub(crate) async fn alter_internal_cluster_keys(
-    handles: &BrokerHandles,
-    changes: &[(String, ConfigOp)],
-    timeout_ms: i64,
-) -> Result<(), ApiError> {
-    const KEYS_MAX: usize = 1_000;
-
-    for changes in changes.chunks(KEYS_MAX) {
-        let resource = ConfigResource::cluster();
-        if handles.metadata.is_active() {
-            let change = ConfigChange { resource, changes: changes.to_vec() };
-            let validate_only = false;
-            for result in handles.metadata.incremental_alter_configs(vec![change], validate_only).await {
-                result?;
-            }
-            continue;
-        }
-
-        let resource = AlterConfigsResource::default()
-            .with_resource_type(resource.kind.id())
-            .with_configs(changes.iter().map(|(name, op)| alterable_config(name, op)).collect());
-        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-        outcome(handles.controller.call(request, 0..=1, timeout_ms).await)?;
-    }
-    Ok(())
-}
-
-fn alterable_config(name: &str, op: &ConfigOp) -> AlterableConfig {
-    const DELETE: i8 = 1;
-
-    let config = AlterableConfig::default().with_name(text(name));
-    if let ConfigOp::Set(value) = op {
-        config.with_value(Some(text(value)))
-    } else {
-        config.with_config_operation(DELETE)
-    }
 }
