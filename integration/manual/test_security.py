@@ -93,8 +93,8 @@ def test_one_line(machine: Machine, examples: list[Example]) -> None:
     broker.stop()
 
     broker = machine.serve(user)
-    Client(machine, options=login("alice", "secret", "SASL_PLAINTEXT")).round_trip()
-    assert Client(machine, options=login("bob", "secret", "SASL_PLAINTEXT")).is_refused("Authentication failed")
+    Client(machine, options=f"{TRUST} {login('alice', 'secret')}").round_trip()
+    assert Client(machine, options=f"{TRUST} {login('bob', 'secret')}").is_refused("Authentication failed")
     broker.stop()
 
     broker = machine.serve(everything)
@@ -142,7 +142,7 @@ def test_dry_run(machine: Machine, examples: list[Example]) -> None:
 
     broker = machine.serve(examples[0])
     bob.round_trip()
-    assert "User:bob may not WRITE TOPIC:orders" in machine.run("klamm denied")
+    assert "User:bob may not WRITE TOPIC:orders" in machine.run("klamm denied admin:secret@localhost:9404")
     broker.stop()
 
     machine.serve(examples[0].replace(" --override klamm.acl.dry.run=true", ""))
@@ -184,17 +184,30 @@ def test_revocation_and_lockout(machine: Machine, examples: list[Example]) -> No
 
 
 @pytest.mark.parametrize(
-    ("options", "warnings"),
-    [("--user a:b", 1), ("--user a:b --override klamm.http.trust.loopback=true", 0), ("", 0)],
+    ("options", "status"),
+    [
+        ("--user a:b", "401"),
+        ("--user a:b --override klamm.http.trust.loopback=true", "200"),
+        ("--user a:b --override klamm.http.metrics.allow.anonymous=true", "200"),
+        ("", "200"),
+    ],
 )
-def test_a_skipped_login_gives_one_warning(machine: Machine, options: str, warnings: int) -> None:
-    broker = machine.serve(f"klamm {options}")
-    for path in ("readyz", "metrics", "metrics"):
-        machine.run(f"curl -sf localhost:9404/{path}")
-    broker.stop()
-    lines = [line for line in broker.output().splitlines() if "local HTTP client without a login" in line]
-    assert len(lines) == warnings
-    assert all("/metrics" in line and "klamm.http.trust.loopback=false" in line for line in lines)
+def test_local_clients_log_in_too(machine: Machine, options: str, status: str) -> None:
+    machine.serve(f"klamm {options}")
+    machine.run("curl -sf localhost:9404/readyz")
+    assert machine.run("curl -s -o /dev/null -w '%{http_code}' localhost:9404/metrics") == status
+
+
+@runs("security/lower")
+def test_lower(machine: Machine, examples: list[Example]) -> None:
+    machine.serve("klamm --tls --user admin:secret --allow 'admin: all'").stop()
+    refused = machine.attempt("klamm")
+    assert refused.returncode == 1
+    assert examples[0].strip().removeprefix("klamm") in refused.stderr
+
+    machine.serve(examples[0]).stop()
+    machine.serve("klamm")
+    Client(machine).round_trip()
 
 
 @runs("tls/own", "tls/trust", "tls/check")

@@ -49,6 +49,6 @@ def test_clients_of_a_proxy_log_in(network: Network, examples: list[Example]) ->
     server.run("klamm denied http://admin:secret@localhost:9404")
 
     broker.stop()
-    server.serve("klamm --users-file users --allow 'admin: all' --lab")
+    server.serve("klamm --users-file users --allow 'admin: all' --lab --override klamm.http.trust.loopback=true")
     assert statuses("/kafka") == statuses("/kafka", local) == {"401"}
     server.run("klamm denied")
