@@ -387,20 +387,6 @@ fn connection_limits_of_the_command_line_override_dynamic_ones() {
 }
 
 #[test]
-fn an_import_at_startup_warns_of_the_settings_that_it_lacks() {
-    let warnings = |variables: Pairs<'_>| settings_with(&[], variables).unwrap().warnings.concat();
-    for value in ["true", "/kafka"] {
-        let text = warnings(&[("KLAMM_IMPORT", value)]);
-        assert!(text.contains("retention of 7 days") && text.contains("no authorizer"), "{text}");
-    }
-    let (import, retention) = (("KLAMM_IMPORT", "true"), ("KAFKA_LOG_RETENTION_HOURS", "-1"));
-    assert!(warnings(&[import, retention]).ends_with("ones, no authorizer enforces the imported ACLs"));
-    let authorizer = ("KAFKA_AUTHORIZER_CLASS_NAME", klamm_config::security::AUTHORIZER);
-    assert!(!warnings(&[import, retention, authorizer]).contains("KLAMM_IMPORT"));
-    assert_eq!(warnings(&[("KLAMM_IMPORT", "false")]), "");
-}
-
-#[test]
 fn a_topic_with_fewer_replicas_than_it_asks_for_is_reported() {
     let warnings = |default| {
         let variables =

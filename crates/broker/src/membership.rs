@@ -47,7 +47,8 @@ impl MembershipFile {
         };
         loop {
             let is_member = has_others(&handles.metadata.image());
-            let (file, cluster_id) = (self.clone(), is_member.then(|| handles.cluster_id.to_string()));
+            let file = self.clone();
+            let cluster_id = is_member.then(|| handles.cluster_id.to_string());
             if let Ok(Err(error)) = tokio::task::spawn_blocking(move || file.set(cluster_id.as_deref())).await
             {
                 // Usual in a container, which would lose the file anyway.

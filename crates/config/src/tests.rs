@@ -54,7 +54,7 @@ fn declares_all_keys_like_kafka() {
     names.sort_unstable();
     let all = names.len();
     names.dedup();
-    assert_eq!((names.len(), all), (391, 391), "each in one table");
+    assert_eq!((names.len(), all), (393, 393), "each in one table");
     for line in DEFINITIONS.lines() {
         let [of, name, kind, default, valid, update, internal] = line.split('\t').collect::<Vec<_>>()[..]
         else {

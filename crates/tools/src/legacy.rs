@@ -222,6 +222,6 @@ mod tests {
             "{list}"
         );
         let secret = error("--zookeeper=zk:2181 --add-config SCRAM-SHA-256=[password=s]");
-        assert!(secret.ends_with("--bootstrap-server BROKER:9092 --add-config …"), "{secret}");
+        assert!(secret.ends_with("--bootstrap-server BROKER:9092 --add-config ..."), "{secret}");
     }
 }

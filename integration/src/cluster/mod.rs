@@ -557,6 +557,8 @@ impl Cluster {
     pub fn wipe(&mut self, id: i32) {
         let index = self.nodes.iter().position(|node| node.id == id).expect("a node of this cluster");
         assert!(self.nodes[index].child.is_none(), "node {id} runs");
+        // As on a new machine, or in a new container. A single node has no such directory.
+        let _ = fs::remove_dir_all(self.nodes[index].state());
         if self.layout.disks != Disks::Shared {
             self.nodes[index].unmount();
             self.nodes[index].mount();

@@ -96,6 +96,11 @@ impl Node {
         }
     }
 
+    /// Directory for what klamm keeps on the machine, apart from its data.
+    pub(super) fn state(&self) -> PathBuf {
+        self.directory.join("state")
+    }
+
     #[must_use]
     pub fn host(&self) -> &str {
         &self.host
@@ -267,7 +272,7 @@ impl Node {
             Kind::Klamm => {
                 let program = self.binary.clone().unwrap_or_else(binary);
                 let mut command = command_in(self.namespace.as_ref(), &program);
-                command.env("XDG_STATE_HOME", self.directory.join("state"));
+                command.env("XDG_STATE_HOME", self.state());
                 command.arg("--config").arg(self.properties());
                 if self.as_printed {
                     command.args(["--listen", &format!(":{}", self.port), "--data-dir"]).arg(self.data());

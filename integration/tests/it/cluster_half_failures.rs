@@ -174,8 +174,11 @@ fn a_replaced_controller_retires_while_its_successor_is_the_active_one() {
 
 #[test]
 fn a_copy_of_a_running_static_voter_does_not_start() {
-    let mut cluster =
-        Cluster::prepare(Layout::three(Kind::Klamm, Voters::Fixed).with_node_config(3, "node.id", "2"));
+    let mut cluster = Cluster::prepare(
+        Layout::three(Kind::Klamm, Voters::Fixed)
+            .with("klamm.cluster.auto.create", "true")
+            .with_node_config(3, "node.id", "2"),
+    );
     cluster.launch_all(2);
     cluster.launch(3);
     assert_eq!(exit_code(&mut cluster, 3), Some(1));
@@ -189,6 +192,7 @@ fn a_static_cluster_forms_although_its_first_leader_is_unreachable() {
     let (right, wrong) = (cluster.node(3).address(), silent.local_addr().expect("its address"));
     cluster.reconfigure(&[1, 2, 3], |layout| {
         layout
+            .with("klamm.cluster.auto.create", "true")
             .with("controller.quorum.election.timeout.ms", "3000")
             .with_node_config(3, "controller.quorum.election.timeout.ms", "500")
             .with_node_config(3, "advertised.listeners", &format!("PLAINTEXT://{right},CONTROLLER://{wrong}"))

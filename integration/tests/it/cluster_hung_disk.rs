@@ -89,7 +89,7 @@ fn gives_up_its_roles_and_its_clients(outage: Outage) {
 
             disk.clear();
             cluster.await_in_sync(TOPIC);
-            assert!(cluster.routes_to([victim]).brokers().is_some());
+            cluster.until("the node to serve again", |cluster| cluster.routes_to([victim]).brokers());
         },
     );
 }

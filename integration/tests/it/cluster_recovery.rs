@@ -479,6 +479,7 @@ fn a_broker_refuses_a_controller_with_the_same_cluster_id_on_an_empty_disk() {
     fill(cluster, "t", 0, 0);
     [3, 2, 1].into_iter().for_each(|id| _ = cluster.terminate(id));
     unmount(cluster, 1);
+    cluster.node_mut(1).options.push("--override=klamm.cluster.auto.create=true".to_owned());
     cluster.launch_all(1);
     // The new metadata log has the same epoch. It is shorter than that of broker 2, and longer than that of broker 3.
     for id in [2, 3] {
@@ -707,7 +708,7 @@ fn a_node_that_joins_is_ready_only_as_a_voter() {
 /// Starts node 3 after the first use of a group.
 fn internal_topics_wait(layout: Layout) {
     let early = (1..).take(layout.roles.len()).filter(|id| *id != 3);
-    let mut layout = layout.with("default.replication.factor", "3");
+    let mut layout = layout.with("klamm.cluster.auto.create", "true").with("default.replication.factor", "3");
     layout.config.retain(|(key, _)| key != "offsets.topic.replication.factor");
     let cluster = &mut Cluster::prepare(layout);
     let find = |cluster: &Cluster| {

@@ -137,7 +137,7 @@ fn a_tiered_topic_returns_from_the_last_backup_before_its_deletion() {
     site.run("consumer-groups --delete --group billing");
     let report = site.run("restore backups --topic orders");
     report.contains("group billing lacks its saved position in 1 partition(s) of orders").contains(
-        "printf '%s\\n' orders,0,12 | klamm consumer-groups --reset-offsets --group=billing --from-file /dev/stdin --execute",
+        "printf '%s\\n' orders,0,12 | klamm consumer-groups --reset-offsets --group billing --from-file /dev/stdin --execute",
     );
 
     site.run("share-groups --reset-offsets --group billing --topic empty --to-earliest --execute");

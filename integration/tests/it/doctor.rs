@@ -159,7 +159,8 @@ fn stored_acls_without_an_authorizer_are_reported() {
     let mut secured = Klamm::spawn_in(data.path(), &["--user", "alice:secret", "--allow", "alice: all"])
         .expect("it starts");
     secured.terminate();
-    let open = Klamm::spawn_in(data.path(), &[]).expect("it starts");
+    let open =
+        Klamm::spawn_in(data.path(), &["--override=klamm.security.lower=logins,acls"]).expect("it starts");
     has(&doctor(&[open.bootstrap(), "--strict"], 1), &["on node 1: The node has no authorizer"]);
 }
 

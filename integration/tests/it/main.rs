@@ -7,6 +7,7 @@ mod clients;
 mod closed_pipes;
 mod cluster;
 mod cluster_corruption;
+mod cluster_cut_off;
 mod cluster_days;
 mod cluster_defaults;
 mod cluster_full_disks;

@@ -97,7 +97,7 @@ pub fn explain(failed: &Failed<'_>) -> Explanation {
 }
 
 impl Failed<'_> {
-    /// The message, without the parts that may quote a record or a secret.
+    /// The message, without the parts that may quote a secret.
     fn redacted_message(&self) -> String {
         let Some(message) = self.message.filter(|message| !message.is_empty()) else {
             return error::sentence(self.code).to_owned();
@@ -109,14 +109,6 @@ impl Failed<'_> {
         {
             return "The configuration is invalid. The client got the reason, which may quote a secret."
                 .to_owned();
-        }
-        // The reason why one record is invalid has its details after a colon. Even a path may be content, as the key of a map.
-        if let Some((record, reason)) = message.split_once(" of the batch: ")
-            && let Some((summary, _)) = reason.split_once(": ")
-        {
-            return format!(
-                "{record} of the batch: {summary}. The client got the details, which may quote the record."
-            );
         }
         sentence(&message)
     }
@@ -397,15 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn causes_quote_no_record_and_no_secret() {
-        let start = r#"Record 0 of the batch: The value does not match version 2 of subject "t-value""#;
-        for details in
-            ["$.card: expected `int`, but found the bytes [41, 11]", "/ann@example.com: expected an integer"]
-        {
-            let cause =
-                explained("Produce", ErrorCode::InvalidRecord, "t", &format!("{start}: {details}")).cause;
-            assert_eq!(cause, format!("{start}. The client got the details, which may quote the record."));
-        }
+    fn causes_quote_no_secret() {
         let invalid = "Invalid value hunter2 for configuration sasl.jaas.config";
         assert!(!explained("AlterConfigs", ErrorCode::InvalidConfig, "t", invalid).cause.contains("hunter2"));
     }

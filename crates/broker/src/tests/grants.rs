@@ -137,7 +137,7 @@ async fn removes_nothing_that_was_stored_without_a_claim() {
 async fn keeps_an_acl_whose_removal_would_open_its_resource() {
     let directory = tempfile::tempdir().unwrap();
     start(directory.path(), &[], "a: read x, read y", &[]).await.shutdown().await;
-    let open = [("allow.everyone.if.no.acl.found", "true")];
+    let open = [("allow.everyone.if.no.acl.found", "true"), ("klamm.security.lower", "acls")];
     assert_eq!(stored(start(directory.path(), &[], "a: read x", &open).await).await.1, "x y");
     assert_eq!(stored(start(directory.path(), &[], "a: read x", &[]).await).await.1, "x");
 }

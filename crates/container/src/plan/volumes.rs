@@ -148,6 +148,12 @@ fn check_unused_volumes(
 ) -> Result<(), ConfigError> {
     let host = setup.host;
     let used = mounts.holding(directory).map(|mount| mount.point.as_str());
+    if used.is_none() && mounts.has_lasting_tmp() && !directory.starts_with("/tmp/") {
+        return Err(ConfigError(format!(
+            "the volume at /tmp would not be used: a new container would not have the data in {directory}. Move any data \
+             to {IN_TMP} and set KLAMM_DATA_DIR to that, or mount another volume at {directory}"
+        )));
+    }
 
     for mount in mounts.0.iter().filter(|mount| is_volume(mount) && Some(mount.point.as_str()) != used) {
         let holds =
@@ -173,11 +179,18 @@ fn check_unused_volumes(
         } else {
             ""
         };
-        let fix = format!("To use the volume, set KLAMM_DATA_DIR={meant}{import}");
+        let first = if content(host, directory) == DirectoryContent::None
+            || content(host, meant) != DirectoryContent::None
+        {
+            ""
+        } else {
+            "move the data there, and "
+        };
+        let fix = format!("To use the volume, {first}set KLAMM_DATA_DIR={meant}{import}");
         if used.is_none() {
             return Err(ConfigError(format!(
                 "the volume at {point} would not be used: a new container would not have the data in {directory}. {fix}. \
-                 If it is for something else, mount another one at {directory}, or add --ephemeral"
+                 If it is for something else, mount another one at {directory}, or set KLAMM_EPHEMERAL=true"
             )));
         }
         // An empty start beside a volume with data hides that data.

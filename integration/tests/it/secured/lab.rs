@@ -37,7 +37,9 @@ acls: ['bob: read open, write open, group bob-*']
 
 fn spawn(home: &Path, node: &str, arguments: &[&str]) -> Klamm {
     let variables = vec![("XDG_DATA_HOME".to_owned(), home.display().to_string())];
-    Klamm::spawn_with(&home.join(node), arguments, variables).unwrap_or_else(|exit| panic!("{}", exit.stderr))
+    let arguments = [arguments, &["--override=klamm.http.trust.loopback=true"]].concat();
+    Klamm::spawn_with(&home.join(node), &arguments, variables)
+        .unwrap_or_else(|exit| panic!("{}", exit.stderr))
 }
 
 /// Calls a route of the cluster `main`. With credentials the request names a host, so that it counts as remote.

@@ -72,7 +72,14 @@ pub(crate) fn log_in(connection: &mut Connection, user: &str, password: &str) ->
     Ok(connection.call(1, &SaslAuthenticateRequest::default().with_auth_bytes(token.into()))?.error_code)
 }
 
+/// Tests read the counters of logins without adding to them.
+const TRUSTED: &str = "--override=klamm.http.trust.loopback=true";
+
 fn with_users(more: &[&str]) -> Klamm {
+    with_default_trust(&[&[TRUSTED], more].concat())
+}
+
+fn with_default_trust(more: &[&str]) -> Klamm {
     let users = ["--user", "admin:secret", "--user", "monitor:secret", "--user", "bob:secret"];
     let rights = ["--allow", "admin: all", "--allow", "monitor: describe cluster"];
     Klamm::spawn(&[&["--lab"][..], &users, &rights, more].concat())
@@ -101,8 +108,8 @@ fn each_route_needs_its_permission() {
 }
 
 #[test]
-fn local_clients_log_in_if_loopback_is_not_trusted() {
-    let broker = with_users(&["--override", "klamm.http.trust.loopback=false"]);
+fn local_clients_log_in_by_default() {
+    let broker = with_default_trust(&[]);
     let with = |options: &[&str]| statuses(broker.admin_url(), &[options]);
     assert_eq!(with(&[]), [200, 401, 401, 401]);
     assert_eq!(curl(broker.admin_url(), &[]).0, 401);
@@ -170,11 +177,11 @@ fn a_declared_host_name_admits_browsers_on_every_route() {
 /// Starts a broker with the lab and these properties.
 fn with_properties(properties: &[&str]) -> Klamm {
     let overrides = properties.iter().flat_map(|property| ["--override", property]);
-    Klamm::spawn(&overrides.chain(["--lab"]).collect::<Vec<_>>())
+    Klamm::spawn(&overrides.chain(["--lab", TRUSTED]).collect::<Vec<_>>())
 }
 
 #[test]
-fn without_passwords_only_metrics_are_open_and_signed_tokens_log_in() {
+fn without_passwords_only_signed_tokens_log_in() {
     let scratch = TempDir::new().expect("a temporary directory");
     let keys = scratch.path().join("keys.json");
     let key = format!(r#"{{"keys":[{{"kty":"RSA","kid":"k","e":"AQAB","n":"{MODULUS}"}}]}}"#);
@@ -193,18 +200,17 @@ fn without_passwords_only_metrics_are_open_and_signed_tokens_log_in() {
         "sasl.oauthbearer.expected.audience=kafka",
         "sasl.oauthbearer.expected.issuer=issuer",
     ];
-    let with =
-        |broker: &Klamm, token| statuses(broker.admin_url(), &[&FOREIGN_HOST, &["--oauth2-bearer", token]]);
+    let with = |broker: &Klamm, token| statuses(broker.admin_url(), &[&VIA, &["--oauth2-bearer", token]]);
     let broker = with_properties(&[&oauth[..], &signed].concat());
-    assert_eq!(statuses(broker.admin_url(), &[&FOREIGN_HOST]), [200, 200, 401, 401]);
+    assert_eq!(statuses(broker.admin_url(), &[&VIA]), [200, 401, 401, 401]);
     until("the keys", PATIENCE, || (with(&broker, VALID_TOKEN) == [200; 4]).then_some(()));
-    assert_eq!(with(&broker, EXPIRED_TOKEN), [200, 200, 401, 401]);
+    assert_eq!(with(&broker, EXPIRED_TOKEN), [200, 401, 401, 401]);
 
     let claims = VALID_TOKEN.split('.').nth(1).expect("claims");
     let unsigned = format!("eyJhbGciOiJub25lIn0.{claims}.");
     assert_eq!(
         with(&with_properties(&oauth), &unsigned),
-        [200, 200, 401, 401],
+        [200, 401, 401, 401],
         "anybody can write such a token"
     );
 }
@@ -222,8 +228,8 @@ fn a_client_certificate_logs_in_and_a_probe_is_no_failed_handshake() {
         &format!("ssl.truststore.location={authority}"),
     ]);
     let (server, trust) = (broker.admin_url().replace("http:", "https:"), ["--cacert", authority]);
-    assert_eq!(statuses(&server, &[&FOREIGN_HOST, &trust]), [200, 200, 401, 401]);
-    assert_eq!(statuses(&server, &[&FOREIGN_HOST, &trust, &["--cert", own]]), [200; 4]);
+    assert_eq!(statuses(&server, &[&VIA, &trust]), [200, 401, 401, 401]);
+    assert_eq!(statuses(&server, &[&VIA, &trust, &["--cert", own]]), [200; 4]);
 
     drop(TcpStream::connect(broker.bootstrap()).expect("a connection"));
     let plaintext =
@@ -284,7 +290,8 @@ fn a_wrong_password_counts_if_its_http_client_does_not_wait() {
 
 #[test]
 fn reauthentications_and_expired_sessions_are_counted() {
-    let broker = Klamm::spawn(&["--user", "bob:secret", "--override", "connections.max.reauth.ms=1"]);
+    let broker =
+        Klamm::spawn(&[TRUSTED, "--user", "bob:secret", "--override", "connections.max.reauth.ms=1"]);
     let connect = || {
         let mut connection = Connection::open(broker.bootstrap()).expect("a connection");
         assert_eq!(log_in(&mut connection, "bob", "secret").expect("a response"), 0);
@@ -329,7 +336,7 @@ fn a_controller_without_metadata_closes_instead_of_refusing_stored_users() {
     assert!(formatted.status.success(), "{formatted:?}");
     drop((own, http));
     let mut node = Command::new(binary());
-    node.args(["--admin-listen", admin.as_str(), "--end-with-stdin", "--config"]).arg(&file);
+    node.args([TRUSTED, "--admin-listen", admin.as_str(), "--end-with-stdin", "--config"]).arg(&file);
     let mut node =
         node.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("klamm starts");
     let result = |user, password| {

@@ -176,7 +176,7 @@ fn built_in_tools_log_in_or_say_at_once_what_is_wrong() {
 #[test]
 fn the_http_port_speaks_https_with_the_certificates_of_a_listener() {
     let scratch = TempDir::new().expect("a temporary directory");
-    let users = ["--tls", "--user", ALICE, "--allow", "alice: read letters"];
+    let users = ["--tls", "--user", ALICE, "--allow", "alice: all"];
     let broker = Klamm::spawn_with(
         &scratch.path().join("data"),
         &users,
@@ -191,7 +191,8 @@ fn the_http_port_speaks_https_with_the_certificates_of_a_listener() {
         let output = output.expect("klamm can be started");
         String::from_utf8([output.stdout, output.stderr].concat()).expect("output in UTF-8")
     };
-    let http = broker.admin_url();
+    assert!(denied(broker.admin_url(), None).contains("log in with"));
+    let http = &broker.admin_url().replace("http://", &format!("http://{ALICE}@"));
     let https = http.replace("http://", "https://");
     assert_eq!(denied(&https, Some(&authority)), "No request was refused since the start.\n");
     assert_eq!(denied(http, None), "No request was refused since the start.\n");

@@ -95,6 +95,7 @@ fn layout(keystore: &str, truststore: &str) -> Layout {
         .with("ssl.keystore.location", keystore)
         .with("ssl.truststore.location", truststore)
         .with("ssl.client.auth", "required")
+        .with("klamm.http.metrics.allow.anonymous", "true")
 }
 
 /// Connects, and proves by a request that the server has accepted the client.

@@ -229,9 +229,12 @@ fn a_backup_is_restored_with_the_records_that_only_its_bucket_has() {
 #[test]
 fn the_first_start_after_an_import_is_checked_once() {
     let fixture = Fixture::unpack("c58673b7-imported");
+    let refused =
+        integration::Klamm::spawn_in(fixture.path(), &[]).expect_err("no authorizer enforces its ACL");
+    assert!(refused.stderr.contains("klamm.security.lower=acls"), "{refused:?}");
     let mut broker = fixture.serve(&[]);
     across_restarts(&mut broker, |broker| check_records(&mut connect(broker.bootstrap()), "orders", 0..20));
 
     let log = broker.stderr();
-    assert_eq!(log.matches("no authorizer enforces the 1 imported ACL(s)").count(), 1, "{log}");
+    assert_eq!(log.matches("now keep records for 7 days").count(), 1, "{log}");
 }

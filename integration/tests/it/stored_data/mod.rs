@@ -67,7 +67,10 @@ impl Fixture {
     /// Starts klamm with this as its data directory.
     fn serve(&self, arguments: &[&str]) -> Klamm {
         let forever = format!("{}={}", FOREVER.0, FOREVER.1);
-        Klamm::spawn_in(self.path(), &[&["--override", &forever], arguments].concat()).expect("klamm serves")
+        // Most fixtures have ACLs, and their tests use no authorizer.
+        let open = "--override=klamm.security.lower=acls";
+        Klamm::spawn_in(self.path(), &[&["--override", &forever, open], arguments].concat())
+            .expect("klamm serves")
     }
 }
 

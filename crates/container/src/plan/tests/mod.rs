@@ -377,8 +377,11 @@ fn a_mounted_file_is_read_with_the_precedence_of_its_image() {
     let bitnami = container().volume("/bitnami").start(variables);
     assert_eq!((bitnami.key("listeners"), bitnami.key("log.dirs")), ("SSL://:1", "/bitnami/kafka/own"));
     assert!(bitnami.warnings().starts_with("KAFKA_CFG_LISTENERS has no effect"));
-    let upgraded =
-        container().volume("/bitnami").file("/var/lib/kafka/data/meta.properties", OF_KLAMM).start("");
+    let upgraded = container()
+        .volume("/bitnami")
+        .volume("/var/lib/kafka/data")
+        .file("/var/lib/kafka/data/meta.properties", OF_KLAMM)
+        .start("");
     assert_eq!(upgraded.key("log.dirs"), "/var/lib/kafka/data");
     assert!(upgraded.warnings().starts_with("log.dirs=/bitnami/kafka/own has no effect"));
     let apache = Container::default().file("/mnt/shared/config/server.properties", file).start(variables);
@@ -426,15 +429,14 @@ fn the_data_goes_to_the_volume_of_any_image() {
 }
 
 #[test]
-fn existing_data_is_preferred_and_unused_volumes_are_reported() {
+fn existing_data_is_preferred_and_unused_volumes_are_refused() {
     let bitnami =
         || Container::default().volume("/bitnami").file("/bitnami/kafka/data/meta.properties", OF_KAFKA);
     let of_kafka = bitnami().volume("/var/lib/kafka/data").start("");
     assert_eq!(of_kafka.key("log.dirs"), "/bitnami/kafka/data");
     assert_eq!(of_kafka.variable("KLAMM_SECRETS_DIR"), "/var/lib/kafka/data/klamm-tls");
-    let upgraded = bitnami().file("/var/lib/kafka/data/meta.properties", OF_KLAMM).start("");
-    assert_eq!(upgraded.key("log.dirs"), "/var/lib/kafka/data");
-    assert!(upgraded.warnings().contains("set KLAMM_DATA_DIR=/bitnami/kafka/data and KLAMM_IMPORT=true"));
+    let upgraded = bitnami().file("/var/lib/kafka/data/meta.properties", OF_KLAMM).error("");
+    assert!(upgraded.contains("set KLAMM_DATA_DIR=/bitnami/kafka/data and KLAMM_IMPORT=true"), "{upgraded}");
     let imported = Container::default().volume("/bitnami").volume("/var/lib/kafka/data");
     let imported =
         imported.file("/bitnami/kafka/data/__cluster_metadata-0.klamm-future/meta.properties", OF_KLAMM);
@@ -443,26 +445,20 @@ fn existing_data_is_preferred_and_unused_volumes_are_reported() {
         Container::default().volume("/var/lib/kafka").file("/var/lib/kafka/klamm/meta.properties", OF_KLAMM);
     assert_eq!(earlier.start("").key("log.dirs"), "/var/lib/kafka/klamm");
 
-    let elsewhere = Container::default().volume("/var/lib/kafka/data").start("KAFKA_LOG_DIRS=/tmp/logs");
-    assert_eq!(elsewhere.key("log.dirs"), "/tmp/logs");
-    assert!(
-        elsewhere.warnings().starts_with(
-            "the volume at /var/lib/kafka/data is not used: the data is in /tmp/logs, and a new"
-        )
-    );
-    assert!(
-        Container::default().volume("/srv/data").start("").warnings().ends_with("KLAMM_DATA_DIR=/srv/data")
-    );
+    let elsewhere = Container::default().volume("/var/lib/kafka/data").error("KAFKA_LOG_DIRS=/tmp/logs");
+    assert!(elsewhere.starts_with("the volume at /var/lib/kafka/data would not be used"), "{elsewhere}");
+    assert!(Container::default().volume("/srv/data").error("").contains("KLAMM_DATA_DIR=/srv/data"));
+    Container::default().volume("/srv/data").start("KLAMM_EPHEMERAL=true");
     let of_root = Container { denied: vec!["/kafka"], ..Container::default() }.volume("/kafka");
     assert!(of_root.error("").contains("Add `user: \"0\"`"));
 }
 
 #[test]
-fn a_second_volume_is_reported_only_if_it_has_data() {
+fn a_second_volume_is_refused_only_if_it_has_data() {
     let two = || Container::default().volume("/var/lib/kafka/data").volume("/var/lib/kafka/log");
     assert_eq!(two().start("").warnings(), "");
     let used = two().file("/var/lib/kafka/log/meta.properties", OF_KLAMM);
-    assert!(used.start("").warnings().ends_with("KLAMM_DATA_DIR=/var/lib/kafka/log"));
+    assert!(used.error("").contains("KLAMM_DATA_DIR=/var/lib/kafka/log"));
 }
 
 #[test]
@@ -617,7 +613,8 @@ fn keys_in_the_files_of_the_scripts_are_not_dropped() {
         assert!(with(confluent, secured).error(open).contains("different values"), "{secured}");
     }
     assert!(with(confluent, "num.partitions=3").start(open).warnings().starts_with("num.partitions in /etc"));
-    let replaced = with(apache, "listeners=SSL://:1").start(open);
+    assert!(with(apache, "listeners=SSL://:1").error(open).starts_with(apache));
+    let replaced = with(apache, "num.partitions=3").start(open);
     assert!(replaced.warnings().starts_with(apache) && replaced.variable("KLAMM_CONFIG").is_empty());
 }
 
@@ -630,14 +627,18 @@ fn variables_grant_no_access_next_to_bitnamis_mounted_file() {
 }
 
 #[test]
-fn a_lasting_volume_at_tmp_is_reported() {
+fn a_lasting_volume_at_tmp_is_the_last_choice() {
     let with = |is_in_memory| Container {
         mounts: vec![Mount { point: "/tmp".to_owned(), is_in_memory, ..Mount::default() }],
         ..Container::default()
     };
     let started = with(false).start("");
-    assert_eq!(started.key("log.dirs"), "/var/lib/kafka/data");
-    assert!(started.warnings().starts_with("the volume at /tmp is not used"));
+    assert_eq!(started.key("log.dirs"), "/tmp/kafka-logs");
+    assert_eq!(with(true).start("").key("log.dirs"), "/var/lib/kafka/data");
+    assert_eq!(with(false).volume("/bitnami").start("").key("log.dirs"), "/bitnami/kafka/data");
+    assert!(
+        with(false).error("KAFKA_LOG_DIRS=/srv/kafka").starts_with("the volume at /tmp would not be used")
+    );
     for started in [
         with(true).start(""),
         with(false).start("KAFKA_LOG_DIRS=/tmp/logs"),
@@ -678,9 +679,9 @@ fn a_replaced_first_seed_joins_the_running_cluster() {
 
 #[test]
 fn a_volume_with_only_hidden_files_is_empty() {
-    let with = |point| Container::default().volume(point).file(&format!("{point}/.gitkeep"), "").start("");
-    assert_eq!(with("/kafka").key("log.dirs"), "/kafka/kafka-logs-1");
-    assert!(with("/srv").warnings().starts_with("the volume at /srv is not used"));
+    let with = |point| Container::default().volume(point).file(&format!("{point}/.gitkeep"), "");
+    assert_eq!(with("/kafka").start("").key("log.dirs"), "/kafka/kafka-logs-1");
+    assert!(with("/srv").error("").starts_with("the volume at /srv would not be used"));
 }
 
 #[test]

@@ -198,10 +198,16 @@ impl ResponseErrors for ProduceRequest {
                 // The message of the batch only wraps those of its records.
                 let record_message =
                     partition.record_errors.first().and_then(|first| first.batch_index_error_message.text());
+                let record_message = record_message.map(without_content);
                 errors.add(place, partition.error_code, record_message.or(partition.error_message.text()));
             }
         }
     }
+}
+
+/// The reason why a record is invalid, without the details after its colon. Even a path may be content, as the key of a map.
+fn without_content(reason: &str) -> &str {
+    reason.split_once(": ").map_or(reason, |(summary, _)| summary)
 }
 
 impl ResponseErrors for ShareFetchRequest {
@@ -252,4 +258,18 @@ of_nodes! {
     FetchSnapshotRequest BrokerRegistrationRequest BrokerHeartbeatRequest AllocateProducerIdsRequest
     ControllerRegistrationRequest AssignReplicasToDirsRequest UpdateRaftVoterRequest InitializeShareGroupStateRequest
     ReadShareGroupStateRequest WriteShareGroupStateRequest DeleteShareGroupStateRequest ReadShareGroupStateSummaryRequest
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_reason_of_an_invalid_record_quotes_nothing_from_it() {
+        let summary = r#"The value does not match version 2 of subject "t-value""#;
+        for details in [
+            "$.card: expected `int`, but found the bytes [41, 11]",
+            r#"$["ann@example.com"]: expected integer"#,
+        ] {
+            assert_eq!(super::without_content(&format!("{summary}: {details}")), summary);
+        }
+    }
 }

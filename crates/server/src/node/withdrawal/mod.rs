@@ -6,8 +6,8 @@
 //! | their answers | the broker |
 //! |---|---|
 //! | one says that it is fenced | refuses clients until its metadata is current |
-//! | all still list it | serves: nobody has taken over, as when only the quorum is lost |
-//! | some are missing | cannot tell isolation from their loss. It serves, but now and then sends its clients to ask elsewhere |
+//! | all still list it, or have exited | serves: nobody has taken over, as when only the quorum is lost |
+//! | some are silent | cannot tell isolation from their loss. It serves, but now and then sends its clients to ask elsewhere |
 //!
 //! If the reason is on this node, its heartbeats still arrive, so it first asks to be fenced.
 
@@ -25,11 +25,14 @@ use super::BrokerHandles;
 use freshness::{MetadataFreshness, MetadataReading};
 use klamm_base::clock::MonotonicMs;
 use klamm_base::types::NodeId;
+use klamm_client::{PeerOptions, is_refused};
 use klamm_metadata::MetadataImage;
 use klamm_replication::registration::BrokerLifecycle;
 
-/// Timeout of a request to another broker, and the pause between two checks.
+/// Pause between two checks.
 const CHECK_MS: i64 = 500;
+/// Timeout of a request to another broker. One that is only busy must not count as silent.
+const ASK_MS: i64 = 2_000;
 /// Time for which a broker in doubt refuses clients. It is longer than their default reconnect backoff.
 const REFUSAL_MS: i64 = 1_500;
 /// Longest time between two such refusals, in sessions.
@@ -141,14 +144,14 @@ impl MetadataWatcher<'_> {
 
             if !state.refuses_clients && (outage.is_outdated || state.fault.is_some()) {
                 let views = ask_peers(broker).await;
-                if views.iter().flatten().any(|active| !active.contains(&broker.node_id)) {
+                if views.contains(&PeerView::Fenced) {
                     tracing::warn!(
-                        "other nodes have taken over, refusing clients until the metadata is current"
+                        "other nodes have taken over, serving no clients until the metadata is current"
                     );
                     state.refuses_clients = true;
                     self.publish(state);
                 } else if outage.is_outdated
-                    && views.contains(&None)
+                    && views.contains(&PeerView::Silent)
                     && !broker.metadata.quorum().needs_this_voter()
                     && refusals.take_due(broker.clock.monotonic_ms())
                 {
@@ -209,20 +212,45 @@ async fn is_replaceable(broker: &BrokerHandles) -> bool {
     let has_other =
         metadata.image().brokers.values().any(|other| other.id != broker.node_id && other.is_active());
     // This node's metadata does not show a broker that has returned during the outage.
-    has_other || ask_peers(broker).await.iter().any(Option::is_some)
+    has_other
+        || ask_peers(broker).await.iter().any(|view| matches!(view, PeerView::Listed | PeerView::Fenced))
 }
 
-/// Asks the other brokers which ones are unfenced. An entry is `None` unless its broker answers and names itself.
-async fn ask_peers(broker: &BrokerHandles) -> Vec<Option<Vec<NodeId>>> {
+/// What another broker says about this one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PeerView {
+    Listed,
+    Fenced,
+    /// Its machine answers, and nothing listens there. So it has taken nothing over.
+    Exited,
+    /// It does not answer, or does not serve clients itself.
+    Silent,
+}
+
+async fn ask_peers(broker: &BrokerHandles) -> Vec<PeerView> {
     let image = broker.metadata.image();
     let others = image.brokers.keys().copied().filter(|id| *id != broker.node_id);
     let peers = others.filter_map(|id| Some((id, broker.offset_peers.to(&image, id)?)));
 
     join_all(peers.map(async |(id, peer)| {
         let request = MetadataRequest::default().with_topics(Some(Vec::new()));
-        let reply = peer.call(request, 4..=12, CHECK_MS).await.ok()?;
-        let active: Vec<NodeId> = reply.response.brokers.iter().map(|listed| listed.node_id.0).collect();
-        active.contains(&id).then_some(active)
+        let Ok(reply) = peer.call(request, 4..=12, ASK_MS).await else {
+            let options = PeerOptions {
+                connect_timeout_ms: CHECK_MS,
+                ..PeerOptions::new("klamm-withdrawal", broker.clock.clone())
+            };
+            return if is_refused(peer.address(), &options).await {
+                PeerView::Exited
+            } else {
+                PeerView::Silent
+            };
+        };
+        let lists = |id: NodeId| reply.response.brokers.iter().any(|listed| listed.node_id.0 == id);
+        match (lists(id), lists(broker.node_id)) {
+            (false, _) => PeerView::Silent,
+            (true, true) => PeerView::Listed,
+            (true, false) => PeerView::Fenced,
+        }
     }))
     .await
 }

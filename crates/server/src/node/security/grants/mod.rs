@@ -68,8 +68,7 @@ async fn removes_all_users(
     ledger: &GrantLedger,
 ) -> Result<bool, ApiError> {
     let image = handles.metadata.image();
-    let has_history = GrantClaims::of(&image).has_node(handles.node_id) || !ledger.credentials.is_empty();
-    if !grants.users.is_empty() || !has_history {
+    if !grants.users.is_empty() || image.metadata_version().is_none() {
         return Ok(false);
     }
     let declaration = declaration(handles, &image, grants, ledger).await?;
