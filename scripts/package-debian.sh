@@ -97,13 +97,15 @@ test_installation() {
 test_data_directories() {
   local directory
   inside install -d -o klamm -g klamm /srv/kafka /home/kafka /usr/local/kafka
-  for directory in /var/lib/klamm /srv/kafka /home/kafka /tmp/kafka-logs; do
+  for directory in /var/lib/klamm /srv/kafka /home/kafka; do
     configure "log.dirs=$directory"
     restart
     produce_and_consume "localhost:$port"
     restart
     has_record "after a restart in $directory"
   done
+  configure log.dirs=/tmp/kafka-logs
+  if restart 2>/dev/null; then fail "the service starts with data in /tmp"; fi
   has_logged 'may be lost at the next boot'
   configure log.dirs=/usr/local/kafka
   if restart 2>/dev/null; then fail "the sandbox has no effect"; fi
@@ -123,6 +125,10 @@ test_upgrade_from_private_tmp() {
   produce_and_consume "localhost:$port"
   inside test ! -e /tmp/kraft-combined-logs
   install_package
+  # The package has saved the data in the system's /tmp, where the service refuses it.
+  inside mv /tmp/kraft-combined-logs /srv/rescued
+  configure log.dirs=/srv/rescued
+  restart
   has_record "after an upgrade"
 }
 

@@ -44,13 +44,24 @@ fn demote(cluster: &mut Cluster, id: i32) {
 
 #[test]
 fn a_cluster_of_the_previous_main_is_upgraded_node_by_node() {
+    upgrade_under_load(Layout::three(Kind::Klamm, Voters::Fixed), &[]);
+}
+
+#[test]
+fn a_secured_cluster_of_the_previous_main_is_upgraded_node_by_node() {
+    let secrets = tempfile::tempdir().expect("a directory");
+    let secrets = format!("--secrets-dir={}", secrets.path().display());
+    let layout = Layout { handshake: AS_ADMIN, ..Layout::three(Kind::Klamm, Voters::Fixed) };
+    upgrade_under_load(layout, &["--user=admin:secret", "--allow=admin: all", &secrets]);
+}
+
+fn upgrade_under_load(layout: Layout, options: &[&str]) {
     let previous_main = previous_main_binary();
-    let layout = Layout::three(Kind::Klamm, Voters::Fixed)
-        .quick()
-        .with("metadata.log.max.record.bytes.between.snapshots", "2048");
-    let mut cluster = Cluster::prepare(layout);
+    let mut cluster =
+        Cluster::prepare(layout.quick().with("metadata.log.max.record.bytes.between.snapshots", "2048"));
     for node in &mut cluster.nodes {
         node.binary = Some(previous_main.clone());
+        node.options = options.iter().map(|option| (*option).to_owned()).collect();
     }
     cluster.launch_all(3);
     cluster.until("a metadata snapshot on every node", |cluster| {

@@ -249,7 +249,7 @@ fn failures_of_closed_connections(broker: &Klamm, listener: &str, connections: u
 
 #[test]
 fn probes_and_garbage_do_not_hide_a_wrong_password() {
-    let broker = Klamm::spawn(&["--user", "bob:secret"]);
+    let broker = Klamm::spawn(&[TRUSTED, "--user", "bob:secret"]);
     let connect = || TcpStream::connect(broker.bootstrap()).expect("a connection");
     drop(connect());
     assert_eq!(failures_of_closed_connections(&broker, "SASL_PLAINTEXT", 1), 0);
@@ -267,7 +267,7 @@ fn probes_and_garbage_do_not_hide_a_wrong_password() {
 #[test]
 fn a_wrong_password_counts_if_its_http_client_does_not_wait() {
     const GUESSES: u64 = 32;
-    let broker = Klamm::spawn(&["--user", "bob:secret"]);
+    let broker = Klamm::spawn(&[TRUSTED, "--user", "bob:secret"]);
     let guess = |_| {
         let mut stream =
             TcpStream::connect(broker.admin_url().trim_start_matches("http://")).expect("a connection");

@@ -67,8 +67,8 @@ impl Fixture {
     /// Starts klamm with this as its data directory.
     fn serve(&self, arguments: &[&str]) -> Klamm {
         let forever = format!("{}={}", FOREVER.0, FOREVER.1);
-        // Most fixtures have ACLs, and their tests use no authorizer.
-        let open = "--override=klamm.security.lower=acls";
+        // Most fixtures have users and ACLs, and their tests log in nowhere.
+        let open = "--override=klamm.security.lower=logins,acls";
         Klamm::spawn_in(self.path(), &[&["--override", &forever, open], arguments].concat())
             .expect("klamm serves")
     }
