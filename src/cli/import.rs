@@ -79,9 +79,9 @@ impl KafkaDirectories {
         }
         if !settings.ephemeral {
             let was_member = || {
-                environment
-                    .state_directory()
-                    .is_some_and(|state| klamm_broker::was_member(&state, &settings.data_dir))
+                environment.state_directory().is_some_and(|state| {
+                    klamm_broker::was_member(&state, &settings.data_dir, &settings.listeners)
+                })
             };
             let may_create = settings.broker.may_found_cluster().unwrap_or_else(|| !was_member());
             match startup::prepare(&settings.data_dir, &self.0, &request, may_create, &mut || {

@@ -23,12 +23,6 @@ pub(super) fn warnings(variables: &BTreeMap<String, String>) -> Vec<String> {
 
 /// Refuses a variable that was meant to protect the node, unless the right one or its option is set too.
 pub(super) fn refuse(options: &Arguments, environment: &Environment) -> Result<(), ConfigError> {
-    // The key suggests this name.
-    if environment.text("KLAMM_HTTP_TRUST_LOOPBACK")?.is_some() {
-        let fix = "set klamm.http.trust.loopback in the configuration, or with KLAMM_OVERRIDE";
-        return Err(ConfigError(format!("KLAMM_HTTP_TRUST_LOOPBACK would have no effect: {fix}")));
-    }
-
     for (name, value) in environment.texts().iter().filter(|(_, value)| !value.trim().is_empty()) {
         let Some(intended) = intended_variable(name) else { continue };
         let is_missing = match intended.as_str() {
@@ -37,6 +31,8 @@ pub(super) fn refuse(options: &Arguments, environment: &Environment) -> Result<(
             USERS_FILE => !options.has_users(environment),
             "KLAMM_TLS" => !options.tls && super::environment::boolean(value) != Some(false),
             "KLAMM_ALLOW" => options.allow.is_empty(),
+            "KLAMM_JOIN" => options.join.is_empty(),
+            "KLAMM_DATA_DIR" => options.data_dir.is_none() && !options.ephemeral,
             "KLAMM_CONFIG" => options.config.is_none(),
             REMOTE | KAFKA_VERSION => false,
             other => {
@@ -65,12 +61,24 @@ fn intended_variable(name: &str) -> Option<String> {
         REMOTE,
         KAFKA_VERSION,
         super::console::MODE,
+        "KLAMM_JOIN",
+        "KLAMM_DATA_DIR",
     ];
     if valid_names.contains(&name) {
         return None;
     }
 
+    let name = &name.to_ascii_uppercase();
+    let own_key = file::key_of(name);
+    if name.starts_with("KLAMM_")
+        && !valid_names.contains(&name.as_str())
+        && broker::declared_key(&own_key).is_some()
+    {
+        return Some(format!("KLAMM_OVERRIDE={own_key}=VALUE"));
+    }
+
     match name.strip_prefix("KLAMM_")? {
+        "USERS_PATH" => Some(USERS_FILE.to_owned()),
         "SSL" | "SSL_ENABLED" | "TLS_ENABLED" => Some("KLAMM_TLS".to_owned()),
         "ACL" | "ACLS" => Some("KLAMM_ALLOW".to_owned()),
         "CONFIG_FILE" => Some("KLAMM_CONFIG".to_owned()),
@@ -102,6 +110,9 @@ mod tests {
             ("KLAMM_USER", "KLAMM_USERS", "a:b"),
             ("KLAMM_USER_FILE", "KLAMM_USERS_FILE", "/users"),
             ("KLAMM_SSL", "KLAMM_TLS", "true"),
+            ("KLAMM_TSL", "KLAMM_TLS", "true"),
+            ("klamm_users", "KLAMM_USERS", "a:b"),
+            ("KLAMM_JION", "KLAMM_JOIN", "h:1"),
             ("KLAMM_ACLS", "KLAMM_ALLOW", "a: all"),
             ("KLAMM_CONFIG_FILE", "KLAMM_CONFIG", "/server.properties"),
             ("KLAMM_SSL_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH", "required"),
@@ -109,6 +120,12 @@ mod tests {
             assert!(refusal(&[(name, value)]).unwrap().contains(&format!("use {intended}")), "{name}");
             assert_eq!(refusal(&[(name, value), (intended, value)]), None);
         }
+    }
+
+    #[test]
+    fn a_variable_that_is_named_after_a_key_of_klamm_ends_the_start() {
+        let error = refusal(&[("KLAMM_CLUSTER_AUTO_CREATE", "false")]).unwrap();
+        assert!(error.ends_with("use KLAMM_OVERRIDE=klamm.cluster.auto.create=VALUE"), "{error}");
     }
 
     #[test]

@@ -28,8 +28,8 @@ const UNEQUAL: &str = "Warning: the original nodes had different defaults for to
 const TIERED: &str = "Warning: the cluster uses tiered storage, which the backup does not contain. If the original cluster \
                       is gone, restore with --remote too, which adds the newer records. Otherwise start the node with its \
                       --remote: it reads there, but copies and deletes nothing until you delete the object klamm/owner.";
-const SECURED: &str = "Warning: the cluster has users or ACLs. Add its security options to the command below, unless \
-                       you only export a topic. Otherwise anybody can connect, and the users of --user are removed.";
+const SECURED: &str = "Warning: the cluster has users or ACLs. Add its security options to the command below. To \
+                       only export a topic, add the --override that a start without them prints.";
 
 /// What a restore takes from a backup.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! Keeps a node with an empty data directory from founding a cluster by accident.
 
-use super::membership::MembershipFile;
+use super::membership::MembershipFiles;
 use super::settings::Settings;
 use klamm_base::clock::Clock;
 use klamm_config::cluster::Controllers;
@@ -16,17 +16,17 @@ const ROUND_MS: i64 = 250;
 /// a restart changes nothing.
 pub(super) async fn guard(
     settings: Settings,
-    membership: Option<&MembershipFile>,
+    membership: Option<&MembershipFiles>,
     clock: &Clock,
 ) -> Result<Settings, StartError> {
     let config = &settings.config;
     if !config.roles().controller {
         return Ok(settings);
     }
-    let reason = match (config.may_found_cluster(), membership.and_then(MembershipFile::cluster_id)) {
+    let reason = match (config.may_found_cluster(), membership.and_then(MembershipFiles::cluster_id)) {
         (Some(true), _) => return Ok(settings),
         (Some(false), _) => format!("{KEY} is false"),
-        (None, Some(id)) => format!("it belonged to a node of cluster {id}, which has other nodes"),
+        (None, Some(id)) => format!("this node was in cluster {id}, which has other nodes"),
         (None, None) => {
             if matches!(&settings.controllers, Controllers::Fixed(voters) if voters.len() > 1) {
                 tracing::info!(
@@ -39,7 +39,9 @@ pub(super) async fn guard(
 
     let (other_voters, join_advice): (Vec<_>, _) = match &settings.controllers {
         Controllers::Bootstrap(_) | Controllers::Formatted(_) => return Ok(settings),
-        Controllers::ThisNode => (Vec::new(), "add --join to replace a node of a running cluster"),
+        Controllers::ThisNode => {
+            (Vec::new(), "add --join and its node.id to replace a node of a running cluster")
+        }
         Controllers::Fixed(voters) => {
             let voters = voters.iter().filter(|voter| voter.id != config.node_id);
             let addresses = voters.map(|voter| (voter.host.clone(), voter.port)).collect();

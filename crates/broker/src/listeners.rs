@@ -11,7 +11,7 @@ use tokio_util::task::TaskTracker;
 use super::node::{HttpSecurity, LocalNode};
 use super::registry;
 use super::settings::AdminListen;
-use crate::admin::{Hosts, HttpUsers};
+use crate::admin::{Hosts, HttpUsers, TlsListeners};
 use klamm_base::process::descriptors::Descriptors;
 use klamm_client::Address;
 use klamm_config::BrokerConfig;
@@ -240,6 +240,7 @@ fn http_users(listeners: &[&Bound], by_certificate: Option<&Bound>) -> HttpUsers
         passwords_need_certificate: false,
         tokens_need_certificate: false,
         is_secured: first(Bound::has_login).is_some(),
+        tls: TlsListeners(listeners.iter().filter_map(|listener| listener.tls.clone()).collect()),
         has_open_metrics: false,
     }
 }

@@ -11,7 +11,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::admin::{self, Admin};
 use crate::listeners::{self, Bound};
-use crate::membership::MembershipFile;
+use crate::membership::MembershipFiles;
 use crate::node::HttpSecurity;
 use crate::{
     Broker, DataDirectory, RegistryListener, Settings, backup, console, founding, join, memory_budget,
@@ -78,7 +78,7 @@ struct PreparedStartup {
     certificates: Arc<NodeCertificates>,
     console: Option<console::PreparedConsole>,
     level: LevelCheck,
-    membership: Option<MembershipFile>,
+    membership: Option<MembershipFiles>,
 }
 
 /// Steps that remain for a node that has opened its store.
@@ -86,7 +86,7 @@ struct PendingSteps {
     topics: Vec<NewTopic>,
     grants: Option<DeclaredGrants>,
     level: LevelCheck,
-    membership: Option<MembershipFile>,
+    membership: Option<MembershipFiles>,
 }
 
 impl PreparedStartup {
@@ -114,8 +114,9 @@ impl PreparedStartup {
 
         let on_disk = settings.data.kept().filter(|_| is_on_disk);
         let level = LevelCheck::new(&settings.config, &settings.listeners, on_disk)?;
-        let membership =
-            state_directory.zip(on_disk).and_then(|(state, data)| MembershipFile::new(state, data));
+        let membership = state_directory
+            .zip(on_disk)
+            .map(|(state, data)| MembershipFiles::new(state, data, &settings.listeners));
 
         let settings = join::resolve(settings, owner.as_ref(), &voters, clock).await?;
         let settings = if owner.is_none() {

@@ -107,7 +107,9 @@ pub fn check(
             )));
         }
         if !may_be_kafkas {
-            warnings.push(format!("imported topics without retention.ms now keep records for 7 days: {fix}"));
+            return Err(refused(format!(
+                "imported topics without retention.ms would keep records for 7 days: {fix}"
+            )));
         }
     }
 

@@ -123,3 +123,28 @@ fn internal_topics_grow_to_three_replicas_unless_their_factor_is_set() {
     await_in_sync("__consumer_offsets", &[3, 3]);
     assert_eq!(in_sync("__transaction_state"), Some(vec![1]));
 }
+
+#[test]
+fn replicas_that_an_operator_removes_from_an_internal_topic_stay_removed() {
+    let first = Klamm::spawn(&["--override=offsets.topic.num.partitions=1"]);
+    let second = Klamm::spawn(&["--join", first.bootstrap(), "--override=node.id=2"]);
+    let routes = Routes::new(vec![second.bootstrap().to_owned()]);
+    integration::until("two replicas", integration::cluster::PATIENCE, || {
+        (routes.partitions("__consumer_offsets")?[0].in_sync.len() == 2).then_some(())
+    });
+
+    let succeeds = |line: &str| {
+        let mut command = std::process::Command::new(integration::binary());
+        command
+            .args(line.split(' '))
+            .args(["-b", second.bootstrap()])
+            .output()
+            .expect("klamm runs")
+            .status
+            .success()
+    };
+    integration::until("a node that can leave", integration::cluster::PATIENCE, || {
+        (succeeds("rebalance --replication-factor 1 --reduce-replicas") && succeeds("decommission 1"))
+            .then_some(())
+    });
+}

@@ -71,6 +71,8 @@ pub(super) struct ClockAgreement {
     shared_epoch_ms: AtomicI64,
     /// True if this node's clock was far from it at that comparison.
     is_overruled: AtomicBool,
+    /// Latest epoch that another node has told, or [`NO_EPOCH`].
+    latest_epoch_ms: AtomicI64,
     state: Mutex<AgreementState>,
 }
 
@@ -92,13 +94,21 @@ impl ClockAgreement {
             jump: None,
             jump_delay_ms: JUMP_DELAY_MS,
         };
-        Self { shared_epoch_ms: NO_EPOCH.into(), is_overruled: false.into(), state: Mutex::new(state) }
+        Self {
+            shared_epoch_ms: NO_EPOCH.into(),
+            is_overruled: false.into(),
+            latest_epoch_ms: NO_EPOCH.into(),
+            state: Mutex::new(state),
+        }
     }
 
     pub fn set_comparison(&self, clock: &Clock, comparison: ClockComparison) {
         self.state.lock().comparison = comparison;
         match comparison {
-            ClockComparison::Alone => self.shared_epoch_ms.store(NO_EPOCH, Relaxed),
+            ClockComparison::Alone => {
+                self.shared_epoch_ms.store(NO_EPOCH, Relaxed);
+                self.latest_epoch_ms.store(NO_EPOCH, Relaxed);
+            }
             ClockComparison::Majority { epoch_ms, is_shared: true } => {
                 self.is_overruled.store(!agree(clock.epoch_ms(), epoch_ms), Relaxed);
                 self.shared_epoch_ms.store(epoch_ms, Relaxed);
@@ -107,23 +117,30 @@ impl ClockAgreement {
         }
     }
 
+    pub fn set_latest_epoch(&self, epoch_ms: i64) {
+        self.latest_epoch_ms.store(epoch_ms, Relaxed);
+    }
+
     pub fn set_jump_delay(&self, delay_ms: i64) {
         self.state.lock().jump_delay_ms = delay_ms;
     }
 
     /// Time for timestamps: the majority's if this node's clock is wrong. Otherwise what a clock that is behind has dated
-    /// would expire at once on the other nodes.
+    /// would expire at once on the other nodes. Until a majority has agreed, the latest clock counts, as a late date loses nothing.
     ///
     /// A jump forward counts until the next comparison, as all nodes make one when their machine resumes from sleep.
     pub fn now_ms(&self, clock: &Clock) -> TimestampMs {
         let own_ms = clock.now_ms();
-        let epoch_ms = self.shared_epoch_ms.load(Relaxed);
+        let (epoch_ms, is_overruled) = match self.shared_epoch_ms.load(Relaxed) {
+            NO_EPOCH => (self.latest_epoch_ms.load(Relaxed), false),
+            shared_epoch_ms => (shared_epoch_ms, self.is_overruled.load(Relaxed)),
+        };
         if epoch_ms == NO_EPOCH {
             return own_ms;
         }
 
         let shared_ms = epoch_ms + clock.monotonic_ms().get();
-        let is_wrong = !agree(own_ms, shared_ms) && (own_ms < shared_ms || self.is_overruled.load(Relaxed));
+        let is_wrong = !agree(own_ms, shared_ms) && (own_ms < shared_ms || is_overruled);
         if is_wrong { shared_ms } else { own_ms }
     }
 
@@ -159,12 +176,17 @@ impl ClockAgreement {
         Some(epoch_ms + now_ms.get())
     }
 
-    /// Time that the clocks of most nodes have reached, whatever this node's shows.
-    pub fn majority_ms(&self, clock: &Clock) -> Option<TimestampMs> {
-        match self.state.lock().comparison {
-            ClockComparison::Majority { epoch_ms, .. } => Some(epoch_ms + clock.monotonic_ms().get()),
-            ClockComparison::Alone | ClockComparison::Unknown => None,
-        }
+    /// Time for an expiry that cannot wait: that which most clocks have reached, or this node's if none was compared.
+    pub fn urgent_expiry_ms(&self, clock: &Clock) -> TimestampMs {
+        let now_ms = clock.monotonic_ms();
+        let mut state = self.state.lock();
+        let epoch_ms = match state.comparison {
+            ClockComparison::Majority { epoch_ms, .. } => epoch_ms,
+            ClockComparison::Alone | ClockComparison::Unknown => {
+                state.settle(clock.now_ms() - now_ms.get(), now_ms)
+            }
+        };
+        epoch_ms + now_ms.get()
     }
 }
 
@@ -217,7 +239,7 @@ mod tests {
             let (clock, wrong) = compared(ahead_ms, &[0, 0], 3);
             assert_eq!(wrong.standing(&clock), ClockStanding::Apart { ahead_ms });
             assert_eq!((wrong.expiry_ms(&clock), wrong.now_ms(&clock)), (None, NOW_MS));
-            assert_eq!(wrong.majority_ms(&clock), Some(NOW_MS));
+            assert_eq!(wrong.urgent_expiry_ms(&clock), NOW_MS);
 
             let (clock, right) = compared(0, &[ahead_ms, 0], 3);
             assert_eq!((right.expiry_ms(&clock), right.now_ms(&clock)), (Some(NOW_MS), NOW_MS));
@@ -243,7 +265,21 @@ mod tests {
     fn nodes_that_do_not_answer_confirm_nothing() {
         let (clock, agreement) = compared(0, &[0], 4);
         assert_eq!(agreement.standing(&clock), ClockStanding::Unconfirmed);
-        assert_eq!((agreement.expiry_ms(&clock), agreement.majority_ms(&clock)), (None, None));
+        assert_eq!((agreement.expiry_ms(&clock), agreement.urgent_expiry_ms(&clock)), (None, NOW_MS));
+    }
+
+    #[test]
+    fn the_latest_clock_dates_data_until_a_majority_has_agreed() {
+        for (others_ms, nodes, dated_ms) in [
+            (&[MONTH_MS][..], 2, MONTH_MS),
+            (&[-MONTH_MS], 2, 0),
+            (&[MONTH_MS], 4, MONTH_MS),
+            (&[0, MONTH_MS], 3, 0),
+        ] {
+            let (clock, agreement) = compared(0, others_ms, nodes);
+            agreement.set_latest_epoch(clock.epoch_ms() + others_ms[others_ms.len() - 1]);
+            assert_eq!(agreement.now_ms(&clock), NOW_MS + dated_ms, "{others_ms:?} of {nodes}");
+        }
     }
 
     #[test]

@@ -215,9 +215,14 @@ impl VirtualClock {
         if self.is_adjustable() { Some(self.now_ms()) } else { self.agreement.expiry_ms(&self.real_clock) }
     }
 
-    /// Time that the clocks of most nodes have reached, if they were compared.
-    pub fn majority_ms(&self) -> Option<TimestampMs> {
-        self.agreement.majority_ms(&self.real_clock)
+    /// Time for an expiry that cannot wait until this node's clock is agreed.
+    pub fn urgent_expiry_ms(&self) -> TimestampMs {
+        self.agreement.urgent_expiry_ms(&self.real_clock)
+    }
+
+    /// Takes the latest epoch among the other nodes' answers.
+    pub fn set_latest_epoch(&self, epoch_ms: i64) {
+        self.agreement.set_latest_epoch(epoch_ms);
     }
 
     pub fn standing(&self) -> ClockStanding {

@@ -25,7 +25,9 @@ use klamm_security::are_equal;
 use klamm_security::caller::Caller;
 use klamm_security::principal::Principal;
 use klamm_security::sasl::{LoginRefusal, Mechanism};
+use klamm_security::tls::ClientAuth;
 use klamm_server::net::login::certificate_user;
+use klamm_server::net::tls::ListenerTls;
 use klamm_server::node::BrokerHandles;
 use klamm_server::node::security::authenticator::{
     AuthenticationContext, LoginAttempt, LoginFailure, LoginProgress,
@@ -56,10 +58,21 @@ pub(crate) struct HttpUsers {
     pub(crate) passwords_need_certificate: bool,
     /// Likewise for a token.
     pub(crate) tokens_need_certificate: bool,
-    /// True if some listener authenticates its clients, by whatever means.
+    /// True if some listener authenticated its clients at startup, by whatever means.
     pub(crate) is_secured: bool,
+    pub(crate) tls: TlsListeners,
     /// True if the operator has waived the login of [`Permission::Monitor`].
     pub(crate) has_open_metrics: bool,
+}
+
+/// Listeners that a dynamic `ssl.client.auth` can make ask for certificates.
+#[derive(Default)]
+pub(crate) struct TlsListeners(pub(crate) Vec<Arc<ListenerTls>>);
+
+impl std::fmt::Debug for TlsListeners {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} with TLS", self.0.len())
+    }
 }
 
 /// Client of a connection.
@@ -142,21 +155,26 @@ enum Check {
 }
 
 impl HttpUsers {
+    /// True if a listener authenticates its clients now. The port closes at once, although it takes certificates only after a restart.
+    pub(crate) fn needs_login(&self) -> bool {
+        self.is_secured || self.tls.0.iter().any(|tls| tls.0.settings().client_auth != ClientAuth::None)
+    }
+
     /// The check of a remote client.
     fn check(&self, permission: Permission) -> Check {
         match permission {
-            Permission::Monitor if self.is_secured && !self.has_open_metrics => {
+            Permission::Monitor if self.needs_login() && !self.has_open_metrics => {
                 Check::Login(Operation::Describe)
             }
             Permission::Open | Permission::Monitor => Check::None,
-            Permission::Cluster(operation) if self.is_secured => Check::Login(operation),
+            Permission::Cluster(operation) if self.needs_login() => Check::Login(operation),
             Permission::Cluster(operation) => Check::Anonymous(operation),
         }
     }
 
     /// True if a listener has a login, and none has credentials that HTTP can carry.
     pub(crate) fn admits_nobody(&self) -> bool {
-        self.is_secured && self.passwords.is_none() && self.tokens.is_none() && self.certificates.is_none()
+        self.needs_login() && self.passwords.is_none() && self.tokens.is_none() && self.certificates.is_none()
     }
 
     /// Accepted credentials, in words.
@@ -187,7 +205,7 @@ impl HttpUsers {
             let paths = routes.iter().filter(|(_, permission)| is_open(*permission) == open);
             paths.map(|(path, _)| *path).collect::<Vec<_>>().join(" ")
         };
-        let login = self.is_secured.then(|| self.means());
+        let login = self.needs_login().then(|| self.means());
         tracing::info!(%address, open = paths(true), restricted = paths(false), login, "HTTP access from other machines");
     }
 

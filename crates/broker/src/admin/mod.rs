@@ -32,7 +32,7 @@ use klamm_server::node::readiness::{StartupProgress, why_not_in_sync, why_not_vo
 use klamm_storage::StoreHealth;
 use server::PortLimits;
 
-pub(crate) use access::HttpUsers;
+pub(crate) use access::{HttpUsers, TlsListeners};
 pub(crate) use origin::Hosts;
 
 /// Content type of Prometheus' text format.

@@ -96,7 +96,7 @@ impl BudgetedBytes {
 /// Serves until the broker stops.
 pub(crate) async fn run(sockets: ListenerSockets, port: Port) {
     let address = sockets.local();
-    let login = port.users.is_secured.then(|| port.users.means());
+    let login = port.users.needs_login().then(|| port.users.means());
     tracing::info!(%address, https = port.tls.is_some(), login, "serving the schema registry");
 
     let connections_max =
@@ -180,14 +180,15 @@ impl RegistryService {
         };
         // Liveness probes have no user.
         let is_probe = parts.uri.path() == "/" && [Method::GET, Method::HEAD].contains(&parts.method);
-        if !is_probe && let Err((_, message)) = hosts.admit(Route::Registry, users.is_secured, client, parts)
+        if !is_probe
+            && let Err((_, message)) = hosts.admit(Route::Registry, users.needs_login(), client, parts)
         {
             return forbidden(&message);
         }
         if !is_probe && tls.is_some() && !client.is_encrypted && !client.is_local {
             return forbidden("The broker has TLS, so other machines must use https:// on this port.");
         }
-        let principal = if users.is_secured && !is_probe {
+        let principal = if users.needs_login() && !is_probe {
             self.log_in(client, &parts.headers).await?
         } else {
             Principal::anonymous()

@@ -26,6 +26,9 @@ pub const GRANTED: &str = "klamm.granted.";
 /// Prefix of the internal cluster-wide keys with the TLS, logins and ACLs that each node has had.
 pub const PROTECTION: &str = "klamm.protection.";
 
+/// Internal cluster-wide key with the replication factor to which internal topics have grown.
+pub const INTERNAL_REPLICAS: &str = "klamm.internal.replicas";
+
 /// Internal cluster-wide key with the time of the newest complete backup, in milliseconds.
 pub const LAST_BACKUP: &str = "klamm.backup.timestamp.ms";
 
@@ -61,7 +64,8 @@ pub fn is_state(name: &str) -> bool {
     name.starts_with(GRANTED)
         || name.starts_with(PROTECTION)
         || name.starts_with(RESTORED)
-        || [LAST_BACKUP, FIRST_BACKUP_ATTEMPT, BACKUP_DAMAGE, LINEAGE, UNCLEAN_ELECTIONS].contains(&name)
+        || [LAST_BACKUP, FIRST_BACKUP_ATTEMPT, BACKUP_DAMAGE, LINEAGE, UNCLEAN_ELECTIONS, INTERNAL_REPLICAS]
+            .contains(&name)
 }
 
 /// Keys of keystores and truststores, which change only for one listener (`SslConfigs.RECONFIGURABLE_CONFIGS`).

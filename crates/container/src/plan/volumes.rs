@@ -155,7 +155,11 @@ fn check_unused_volumes(
         )));
     }
 
-    for mount in mounts.0.iter().filter(|mount| is_volume(mount) && Some(mount.point.as_str()) != used) {
+    for mount in mounts
+        .0
+        .iter()
+        .filter(|mount| is_volume(mount) && !mount.is_in_memory && Some(mount.point.as_str()) != used)
+    {
         let holds =
             |candidate: &&String| mounts.holding(candidate).is_some_and(|holder| holder.point == mount.point);
         let meant = candidates.iter().find(holds).or_else(|| {

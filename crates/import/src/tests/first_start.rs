@@ -56,7 +56,7 @@ fn a_configuration_that_may_be_kafkas_is_refused_too() {
 fn records_that_the_default_or_the_metadata_explains_need_no_setting() {
     let kafka = with_records_of_age(8);
     assert_eq!(first_start(&kafka, &[KAFKAS]).unwrap(), "");
-    assert!(first_start(&kafka, &[]).unwrap().contains("now keep records for 7 days"));
+    assert!(first_start(&kafka, &[]).unwrap_err().contains("would keep records for 7 days"));
     let (name, value) = ("log.retention.ms".to_owned(), Some("-1".to_owned()));
     let default = ConfigRecord { resource_type: 4, name, value, ..Default::default() };
     for record in

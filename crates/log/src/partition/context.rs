@@ -51,9 +51,9 @@ pub struct LogContext {
 
 impl LogContext {
     /// Time up to which data may expire; `None` if this node's clock is not to be trusted. A full disk must be freed even
-    /// then, so it goes by the clocks of the other nodes.
+    /// then.
     pub(crate) fn expiry_ms(&self) -> Option<TimestampMs> {
-        self.clock.expiry_ms().or_else(|| self.clock.majority_ms().filter(|_| self.is_disk_full()))
+        self.clock.expiry_ms().or_else(|| self.is_disk_full().then(|| self.clock.urgent_expiry_ms()))
     }
 
     pub(crate) fn is_disk_full(&self) -> bool {

@@ -229,12 +229,14 @@ fn a_backup_is_restored_with_the_records_that_only_its_bucket_has() {
 #[test]
 fn the_first_start_after_an_import_is_checked_once() {
     let fixture = Fixture::unpack("c58673b7-imported");
-    let refused =
-        integration::Klamm::spawn_in(fixture.path(), &[]).expect_err("no authorizer enforces its ACL");
-    assert!(refused.stderr.contains("klamm.security.lower=acls"), "{refused:?}");
+    let retention = "--override=log.retention.hours=-1";
+    for (arguments, fix) in [(&[][..], "log.retention.hours"), (&[retention], "klamm.security.lower=acls")] {
+        let refused =
+            integration::Klamm::spawn_in(fixture.path(), arguments).expect_err("a setting is missing");
+        assert!(refused.stderr.contains(fix), "{refused:?}");
+    }
+    fixture.serve(&[retention]).terminate();
+
     let mut broker = fixture.serve(&[]);
     across_restarts(&mut broker, |broker| check_records(&mut connect(broker.bootstrap()), "orders", 0..20));
-
-    let log = broker.stderr();
-    assert_eq!(log.matches("now keep records for 7 days").count(), 1, "{log}");
 }

@@ -58,13 +58,14 @@ impl ServedConsole {
         let broker = &admin.broker;
         let client = parts.extensions.get::<HttpPeer>();
         let client = client.ok_or_else(|| (StatusCode::FORBIDDEN, "The client is unknown.".to_owned()))?;
-        let trust = admin.hosts.admit(Route::Console, self.policy.needs_login, client, parts)?;
+        let needs_login = self.users.needs_login();
+        let trust = admin.hosts.admit(Route::Console, needs_login, client, parts)?;
         self.policy.check(client, trust)?;
         if !broker.caught_up.initialized() {
             let reason = admin.progress.why_not_ready(broker).unwrap_or_default();
             return Err((StatusCode::SERVICE_UNAVAILABLE, format!("The node is not ready: {reason}")));
         }
-        let Authenticated { principal, lifetime } = if self.policy.needs_login {
+        let Authenticated { principal, lifetime } = if needs_login {
             self.log_in(admin, client, parts).await?
         } else {
             Authenticated { principal: Principal::anonymous(), lifetime: None }

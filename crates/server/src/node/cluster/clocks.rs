@@ -55,7 +55,12 @@ pub(crate) async fn run(broker: Arc<BrokerHandles>) {
     loop {
         if let Some(current) = connect(&broker, &peers) {
             peers = current;
-            if let Some(comparison) = compare(clock, &peers).await {
+            let mut epochs = vec![clock.epoch_ms()];
+            let comparison = compare(clock, &peers, &mut epochs).await;
+            if let Some(latest_ms) = epochs[1..].iter().max() {
+                log_clock.set_latest_epoch(*latest_ms);
+            }
+            if let Some(comparison) = comparison {
                 log_clock.set_comparison(comparison);
             }
         }
@@ -123,15 +128,14 @@ fn connect(broker: &BrokerHandles, known: &Peers) -> Option<Peers> {
     Some(peers)
 }
 
-/// Asks the nodes until most of them agree. Returns `None` if that takes nodes which do not answer: the last comparison is
+/// Asks the nodes until most of them agree, and adds their epochs. Returns `None` if that takes nodes which do not answer: the last comparison is
 /// then the better one.
-async fn compare(clock: &Clock, peers: &Peers) -> Option<ClockComparison> {
+async fn compare(clock: &Clock, peers: &Peers, epochs: &mut Vec<i64>) -> Option<ClockComparison> {
     let mut answers: FuturesUnordered<_> = peers.iter().map(|(id, peer)| ask(clock, *id, peer)).collect();
     let mut nodes = peers.len() + 1;
-    let mut epochs = vec![clock.epoch_ms()];
 
     loop {
-        let comparison = ClockComparison::of(&epochs, nodes);
+        let comparison = ClockComparison::of(epochs, nodes);
         if comparison.is_conclusive() || epochs.len() == nodes {
             return Some(comparison);
         }

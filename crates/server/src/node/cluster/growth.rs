@@ -1,8 +1,8 @@
 //! Adds replicas to internal topics as brokers join, up to three, unless their replication factor is set.
 //!
 //! The keys are in the brokers' files, which a dedicated controller does not know. So the active broker with the lowest id decides.
+//! The cluster records the factor that the topics have reached, so that replicas which an operator removes stay removed.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::auto_create::{self, DEFAULT_REPLICAS};
@@ -11,8 +11,7 @@ use crate::node::BrokerHandles;
 use klamm_base::error::ApiError;
 use klamm_base::types::{CONSUMER_OFFSETS_TOPIC, NodeId, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use klamm_config::BrokerConfig;
-use klamm_config::dynamic::ConfigOp;
-use klamm_metadata::image::TopicImage;
+use klamm_config::dynamic::{ConfigOp, INTERNAL_REPLICAS};
 use klamm_metadata::{ConfigResource, MetadataImage};
 
 /// Internal topics, each with the end of the key that sets its replication factor.
@@ -37,8 +36,8 @@ struct Candidate {
 
 enum Step {
     AddReplicas(&'static str, Vec<(i32, Vec<NodeId>)>),
-    /// Gives a topic that has grown the `min.insync.replicas` of a new one.
-    Finish(&'static str),
+    /// Records the factor that fits the cluster's size.
+    Finish(usize),
 }
 
 pub(crate) async fn run(handles: Arc<BrokerHandles>) {
@@ -48,67 +47,80 @@ pub(crate) async fn run(handles: Arc<BrokerHandles>) {
     let topics: Vec<_> =
         INTERNAL_TOPICS.into_iter().filter(|(_, key)| !is_set(key)).map(|(name, _)| name).collect();
 
-    let mut growing = BTreeSet::new();
-    let mut has_failed = false;
+    if topics.is_empty() {
+        return;
+    }
+
     loop {
-        let next = |image: &MetadataImage| next_step(image, handles.node_id, &topics, &growing);
+        let next = |image: &MetadataImage| next_step(image, handles.node_id, &topics);
         handles.metadata.wait_until(&handles.clock, i64::MAX, |image| next(image).is_some()).await;
         let result = match next(&handles.metadata.image()) {
             Some(Step::AddReplicas(topic, replicas)) => {
                 let count = replicas.iter().map(|(_, ids)| ids.len()).max();
                 own_requests::reassign(&handles, topic, replicas).await.map(|()| {
                     tracing::info!(topic, replicas = count, "adding replicas to internal topic");
-                    growing.insert(topic);
                 })
             }
-            Some(Step::Finish(topic)) => raise_min_isr(&handles, &config, topic).await.map(|()| {
-                growing.remove(topic);
-            }),
+            Some(Step::Finish(factor)) => finish(&handles, &config, &topics, factor).await,
             None => Ok(()),
         };
 
         // The node's problems report a topic that stays too small.
-        if let Err(error) = &result
-            && !std::mem::replace(&mut has_failed, true)
-        {
-            tracing::info!(%error, "cannot add replicas to internal topics yet, retrying");
+        if let Err(error) = &result {
+            tracing::debug!(%error, "cannot add replicas to internal topics yet, retrying");
         }
         handles.clock.sleep_for(if result.is_ok() { PAUSE_MS } else { RETRY_MS }).await;
     }
 }
 
-fn next_step(
-    image: &MetadataImage,
-    node: NodeId,
-    topics: &[&'static str],
-    growing: &BTreeSet<&'static str>,
-) -> Option<Step> {
+fn next_step(image: &MetadataImage, node: NodeId, topics: &[&'static str]) -> Option<Step> {
     let active: Vec<_> = image.brokers.keys().filter_map(|id| image.active_broker(*id)).collect();
-    if active.len() < 2 || active.iter().map(|broker| broker.id).min() != Some(node) {
+    if active.iter().map(|broker| broker.id).min() != Some(node) {
         return None;
     }
+    let stored =
+        image.config(&ConfigResource::cluster()).and_then(|keys| keys.get(INTERNAL_REPLICAS)?.parse().ok());
+    let reached = stored.unwrap_or(1);
+    if image.brokers.len() < reached {
+        return Some(Step::Finish(image.brokers.len()));
+    }
+
     let open = active.iter().filter(|broker| broker.cordoned_log_dirs.as_ref().is_none_or(Vec::is_empty));
     let candidates: Vec<_> =
         open.map(|broker| Candidate { id: broker.id, rack: broker.rack.clone() }).collect();
+    let factor = candidates.len().min(DEFAULT_REPLICAS);
+    if factor <= reached {
+        return None;
+    }
 
-    topics.iter().find_map(|name| {
-        let topic = image.topics.get(name)?;
-        let settled = topic.partitions().filter(|(_, partition)| !partition.is_reassigning());
-        let grown: Vec<_> = settled
-            .filter_map(|(number, partition)| Some((number, grow(&partition.replicas, number, &candidates)?)))
-            .collect();
-        if grown.is_empty() {
-            (growing.contains(name) && is_grown(topic)).then_some(Step::Finish(name))
-        } else {
-            Some(Step::AddReplicas(name, grown))
+    let mut is_settled = true;
+    for name in topics {
+        let mut grown = Vec::new();
+        for (number, partition) in image.topics.get(name).into_iter().flat_map(|topic| topic.partitions()) {
+            if partition.is_reassigning() {
+                is_settled = false;
+            } else if let Some(replicas) = grow(&partition.replicas, number, &candidates) {
+                grown.push((number, replicas));
+            }
         }
-    })
+        if !grown.is_empty() {
+            return Some(Step::AddReplicas(name, grown));
+        }
+    }
+    is_settled.then_some(Step::Finish(factor))
 }
 
-fn is_grown(topic: &TopicImage) -> bool {
-    topic
-        .partitions()
-        .all(|(_, partition)| !partition.is_reassigning() && partition.isr.len() >= DEFAULT_REPLICAS)
+async fn finish(
+    handles: &BrokerHandles,
+    config: &BrokerConfig,
+    topics: &[&str],
+    factor: usize,
+) -> Result<(), ApiError> {
+    for topic in topics.iter().filter(|_| factor == DEFAULT_REPLICAS) {
+        raise_min_isr(handles, config, topic).await?;
+    }
+    let change = [(INTERNAL_REPLICAS.to_owned(), ConfigOp::Set(factor.to_string()))];
+    own_requests::alter_configs(handles, ConfigResource::cluster(), &change, TIMEOUT_MS).await
 }
 
 /// The replicas of a partition with more brokers, preferably of other racks. `None` if it has enough, or there are no more.
@@ -126,6 +138,7 @@ fn grow(replicas: &[NodeId], partition: i32, candidates: &[Candidate]) -> Option
     (grown.len() > replicas.len()).then_some(grown)
 }
 
+/// Gives a topic that has grown the `min.insync.replicas` of a new one.
 async fn raise_min_isr(handles: &BrokerHandles, config: &BrokerConfig, topic: &str) -> Result<(), ApiError> {
     let configs = auto_create::topic(config, DEFAULT_REPLICAS, topic).configs;
     let Some(value) = configs.into_iter().find(|(key, _)| key == MIN_ISR).and_then(|(_, value)| value) else {

@@ -76,6 +76,11 @@ impl Coverage {
         self.exposed += usize::from(!is_protected && !is_loopback(&listener.host));
     }
 
+    /// True if another node has the protection, and this one lacks it entirely, or is the only one with a gap towards the network.
+    fn opens(self, other: Self) -> bool {
+        other.protected > 0 && (self.protected == 0 || (self.exposed > 0 && other.exposed == 0))
+    }
+
     fn is_below(self, earlier: Self) -> bool {
         earlier.protected > 0
             && (self.protected == 0 || self.open > earlier.open || self.exposed > earlier.exposed)
@@ -159,16 +164,15 @@ impl ProtectionLevel {
         ])
     }
 
-    /// Safeguards that this node lacks, and all other nodes of its role have. Their listeners may differ, so they are not
-    /// counted.
+    /// Safeguards in which this node is weaker than all other nodes of its role. Their listeners may differ, so they are not counted.
     pub(super) fn lacks_beside(&self, others: &[Self]) -> BTreeSet<Safeguard> {
         let peers: Vec<_> = others.iter().filter(|other| other.is_broker == self.is_broker).collect();
-        let lacks =
-            |has: fn(&Self) -> bool| !has(self) && !peers.is_empty() && peers.iter().copied().all(has);
+        let is_below_all =
+            |is_below: &dyn Fn(&Self) -> bool| !peers.is_empty() && peers.iter().copied().all(is_below);
         select([
-            lacks(|level| level.tls.protected > 0),
-            lacks(|level| level.logins.protected > 0),
-            lacks(|level| level.acls > AclLevel::DryRun),
+            is_below_all(&|peer| self.tls.opens(peer.tls)),
+            is_below_all(&|peer| self.logins.opens(peer.logins)),
+            is_below_all(&|peer| self.acls < peer.acls && peer.acls > AclLevel::DryRun),
         ])
     }
 }
@@ -260,6 +264,9 @@ mod tests {
         assert_eq!(level("").lacks_beside(&others), [Logins, Acls].into());
         assert!(level("process.roles=controller listeners=CONTROLLER://:1").lacks_beside(&others).is_empty());
         assert!(level("").lacks_beside(&[]).is_empty());
+        let half_open = "listeners=SASL_SSL://:1,PLAINTEXT://:2 ACLS allow.everyone.if.no.acl.found=true";
+        assert_eq!(level(half_open).lacks_beside(&others), [Logins, Acls].into());
+        assert!(level(half_open).lacks_beside(&[level(half_open)]).is_empty());
     }
 
     #[test]
