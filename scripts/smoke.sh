@@ -103,7 +103,7 @@ stop
 
 if [ -n "${PEER-}" ]; then
   step="the other architecture after a graceful shutdown"
-  start "$PEER"
+  start "$PEER" --override klamm.security.lower=tls
   check_all
   check_group
   stop

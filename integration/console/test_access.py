@@ -67,11 +67,9 @@ def test_a_secured_broker_needs_a_login(busy, path):
         assert response.headers["WWW-Authenticate"].startswith("Basic")
 
 
-def test_the_landing_page_leads_to_the_login(visit, busy):
+def test_the_first_page_asks_for_the_login(visit, busy):
     page = visit(busy, "", http_credentials={"username": "bob", "password": password("bob")})
     page.goto("/")
-    assert "orders" not in page.content()
-    press(page, "Log in to the console")
     expect(page.get_by_title("Logged in")).to_contain_text("bob")
 
 

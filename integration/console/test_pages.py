@@ -91,10 +91,9 @@ def test_the_previews_of_changes(visit, busy):
         ("admin", "/topics/ordrs", 404, 'Did you mean "orders"?'),
         ("admin", "/sql?q=selec", 400, "That did not work"),
         ("bob", "/cluster/acls", 403, "This needs the permission"),
-        ("", "/", 200, "Log in to the console"),
     ],
 )
-def test_error_pages_and_the_landing_page(visit, busy, user, path, status, text):
+def test_error_pages(visit, busy, user, path, status, text):
     page = with_axe(visit(busy, user))
     assert page.goto(path).status == status
     expect(page.get_by_role("main")).to_contain_text(text)

@@ -618,6 +618,7 @@ def test_a_secured_broker_is_seeded_at_startup_and_serves_the_lab(tmp_path: Path
     listeners = ["--listen", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0", "--end-with-stdin"]
     directories = ["--data-dir", tmp_path / "data", "--secrets-dir", tmp_path / "secrets"]
     command = [binary(), *directories, *listeners, "--lab", "--seed", HERE / "orders.yaml", *options]
+    command += ["--override", "klamm.http.trust.loopback=true"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as broker:
         assert broker.stdout is not None
         admin = re.search(r"admin=http://(\S+)", broker.stdout.readline())

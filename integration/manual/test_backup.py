@@ -6,7 +6,7 @@ import re
 from collections import Counter, defaultdict
 from pathlib import Path
 
-from machines import Machine, Network, Process, until
+from machines import Machine, Network, Process, plain, until
 from manual import Example, Text, runs
 from pages import ROOT
 from probes import DATA, Client, login
@@ -27,6 +27,7 @@ log.cleaner.backoff.ms=1000
 group.min.session.timeout.ms=1000
 group.initial.rebalance.delay.ms=0
 """
+FOUNDING = "--override klamm.cluster.auto.create=true"
 KEYS = {"AWS_ACCESS_KEY_ID": "tester", "AWS_SECRET_ACCESS_KEY": "secret"}
 STORE = KEYS | {"AWS_ENDPOINT_URL": "http://store:9200"}
 OPTIONS = {
@@ -137,11 +138,11 @@ def three_nodes(network: Network, properties: Example, more: str) -> list[Machin
     return nodes
 
 
-def start_in_order(nodes: list[Machine], start: Text) -> list[Process]:
-    """Starts the first node, and once it listens the others."""
+def start_in_order(nodes: list[Machine], start: Text, options: str = "") -> list[Process]:
+    """Starts the first node, and once it listens the others, with these options."""
     processes = [nodes[0].start(start)]
     until("the first node", lambda: nodes[1].attempt(f": </dev/tcp/{nodes[0].name}/9093").returncode == 0)
-    return processes + [node.start(start) for node in nodes[1:]]
+    return processes + [node.start(f"{plain(start).strip()} {options}") for node in nodes[1:]]
 
 
 def lose(nodes: list[Machine], processes: list[Process]) -> None:
@@ -162,7 +163,7 @@ def test_three_nodes_keep_their_files(network: Network, examples: list[Example])
     nodes[1].run("klamm backup backups")
     lose(nodes, brokers)
     nodes[1].run(restore.replace("s3://backups/kafka", "backups"))
-    assert all(broker.ready() for broker in start_in_order([nodes[1], nodes[0], nodes[2]], start))
+    assert all(broker.ready() for broker in start_in_order([nodes[1], nodes[0], nodes[2]], start, FOUNDING))
     client.await_replicas(1, 2, 3)
     client.await_record("orders", "apples")
 
@@ -288,7 +289,7 @@ def test_a_job_is_exact_after_the_loss_of_all_disks(network: Network, examples: 
     laptop.erase("state")
 
     assert "application" in nodes[2].run(restore)
-    assert all(broker.ready() for broker in start_in_order(nodes[::-1], start))
+    assert all(broker.ready() for broker in start_in_order(nodes[::-1], start, FOUNDING))
     application.client.await_replicas(1, 2, 3)
     keys = [key for key, _ in application.read("lines")]
     assert len(set(keys)) == len(keys) and set(keys) >= saved | {second}

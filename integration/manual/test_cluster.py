@@ -230,12 +230,10 @@ def test_import(network: Network, examples: list[Example]) -> None:
         broker.stop()
 
     assert machine.run(command).startswith("imported node 1")
-    # Any loopback address passes the check, and a start that fails later does not end it.
-    machine.write("bad.yaml", "groups: { g: { absent: end } }")
-    failed = machine.attempt("klamm --data-dir /var/lib/klamm --listen 127.0.0.2:9092 --seed bad.yaml")
-    assert failed.returncode == 1 and "absent does not exist" in failed.stderr
-    bare = machine.attempt("klamm --data-dir /var/lib/klamm --listen :9092")
-    assert bare.returncode == 1 and "no authorizer enforces the 1 imported ACL" in bare.stderr
+    bare = "klamm --data-dir /var/lib/klamm"
+    for options, fix in [("", "log.retention.hours"), ("--override log.retention.hours=-1", "security.lower=acls")]:
+        refused = machine.attempt(f"{bare} {options}")
+        assert refused.returncode == 1 and fix in refused.stderr
     assert_serves(start)
     assert_serves(variable)
     machine.run(cleanup)

@@ -59,7 +59,7 @@ def test_a_cluster_grows_and_changes_its_nodes(network: Network, examples: list[
 
     preview, execute = replicate.parts
     assert "  orders-0: 1 -> " in first.run(preview)
-    assert {tuple(one.replicas) for one in client.partitions()} == {(1,)}
+    assert {tuple(one.replicas) for one in client.partitions() if one.topic == "orders"} == {(1,)}
     first.run(execute)
     client.await_replicas(1, 2, 3)
     assert set(client.topics()) == {"orders", "__consumer_offsets", "__transaction_state"}

@@ -203,7 +203,7 @@ def test_lower(machine: Machine, examples: list[Example]) -> None:
     machine.serve("klamm --tls --user admin:secret --allow 'admin: all'").stop()
     refused = machine.attempt("klamm")
     assert refused.returncode == 1
-    assert examples[0].strip().removeprefix("klamm") in refused.stderr
+    assert "--override klamm.security.lower=tls,logins,acls" in refused.stderr
 
     machine.serve(examples[0]).stop()
     machine.serve("klamm")

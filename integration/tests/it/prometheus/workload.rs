@@ -286,6 +286,7 @@ fn start(sasl_address: &str) -> Cluster {
         .with("group.share.min.record.lock.duration.ms", "1000")
         .with("auto.leader.rebalance.enable", "false")
         .with("message.max.bytes", "30000")
+        .with("klamm.http.metrics.allow.anonymous", "true")
         .with("quota.window.num", "2")
         .with("quota.window.size.seconds", &QUOTA_SECONDS.to_string())
         .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
