@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use klamm_base::process::private;
-use klamm_config::listener::{Listener, host_port};
+use klamm_config::listener::Listener;
 use klamm_metadata::MetadataImage;
 use klamm_server::node::BrokerHandles;
 use klamm_server::node::cluster::own_address::is_loopback;
@@ -21,16 +21,16 @@ pub(super) struct MembershipFiles(Vec<PathBuf>);
 
 impl MembershipFiles {
     /// One file repeats the path of the data below `state`. As the path may be lost with the node's environment, another one is
-    /// named after each address at which other machines reach the node.
+    /// named after each port at which other machines reach the node.
     pub(super) fn new(state: &Path, data: &Path, listeners: &[Listener]) -> Self {
         let Ok(data) = std::path::absolute(data) else { return Self(Vec::new()) };
         let names = data.components().filter(|component| matches!(component, Component::Normal(_)));
         let mut paths = vec![state.join("members").join(names.collect::<PathBuf>()).join("cluster-id")];
 
         let public = listeners.iter().filter(|listener| listener.port > 0 && !is_loopback(&listener.host));
-        paths.extend(public.map(|listener| {
-            state.join("addresses").join(host_port(&listener.host, listener.port)).join("cluster-id")
-        }));
+        paths.extend(
+            public.map(|listener| state.join("ports").join(listener.port.to_string()).join("cluster-id")),
+        );
         paths.retain(|path| !path.starts_with(&data));
         Self(paths)
     }

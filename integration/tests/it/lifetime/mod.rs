@@ -38,7 +38,7 @@ use integration::report;
 use setup::Setup;
 
 const STEPS: u64 = 15;
-/// The life that CI runs, in about three minutes. Three of its steps are full disks, moved coordinators and a failed store.
+/// The life that CI runs, in about three minutes.
 const CI_SEED: u64 = 63_364;
 const CI_STEPS: u64 = 6;
 /// Total duration of lives from which everything has to occur.

@@ -225,7 +225,9 @@ impl Life {
     pub fn await_silence(&mut self, cluster: &mut Cluster) {
         if self.is_monitored(cluster) {
             // A node that has missed the deletion of a topic keeps its logs for a while, and says so.
-            let mut wrong = vec![firing(&format!(r#"alertname!~"{BACKGROUND}|{STRAYS}""#))];
+            // Clocks that have jumped stay apart.
+            let skew = if self.setup.clock_jumps { r#",kind!="clock_skew""# } else { "" };
+            let mut wrong = vec![firing(&format!(r#"alertname!~"{BACKGROUND}|{STRAYS}"{skew}"#))];
             let fragile = firing(r#"alertname="KlammSinglePointOfFailure",kind="single_point_of_failure""#);
             match self.model.topics.values().map(|topic| topic.replicas).min() {
                 Some(1) if self.brokers(cluster).len() > 1 => wrong.push(format!("absent({fragile})")),

@@ -60,7 +60,10 @@ pub(crate) async fn run(broker: Arc<BrokerHandles>) {
             if let Some(latest_ms) = epochs[1..].iter().max() {
                 log_clock.set_latest_epoch(*latest_ms);
             }
-            if let Some(comparison) = comparison {
+            // Without a majority, a conflict among those that have answered still says more than nothing.
+            let partial = ClockComparison::of(&epochs, epochs.len());
+            let is_news = !partial.is_conclusive() && log_clock.standing() == ClockStanding::Unconfirmed;
+            if let Some(comparison) = comparison.or(is_news.then_some(partial)) {
                 log_clock.set_comparison(comparison);
             }
         }

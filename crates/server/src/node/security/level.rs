@@ -1,6 +1,6 @@
 //! The protection that a node has had, and whether new settings would lower it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -59,31 +59,38 @@ pub(crate) fn refuse_lowering(
     )))
 }
 
-/// How far the listeners have TLS, or logins.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Names of the listeners with and without TLS, or logins.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Coverage {
-    protected: usize,
-    /// Listeners without it.
-    open: usize,
-    /// Those of them that other machines can reach.
-    exposed: usize,
+    protected: BTreeSet<String>,
+    open: BTreeSet<String>,
+    /// The open ones that other machines can reach.
+    exposed: BTreeSet<String>,
 }
 
 impl Coverage {
-    fn count(&mut self, listener: &Listener, is_protected: bool) {
-        self.protected += usize::from(is_protected);
-        self.open += usize::from(!is_protected);
-        self.exposed += usize::from(!is_protected && !is_loopback(&listener.host));
+    fn add(&mut self, listener: &Listener, is_protected: bool) {
+        if is_protected {
+            self.protected.insert(listener.name.clone());
+            return;
+        }
+        self.open.insert(listener.name.clone());
+        if !is_loopback(&listener.host) {
+            self.exposed.insert(listener.name.clone());
+        }
     }
 
-    /// True if another node has the protection, and this one lacks it entirely, or is the only one with a gap towards the network.
-    fn opens(self, other: Self) -> bool {
-        other.protected > 0 && (self.protected == 0 || (self.exposed > 0 && other.exposed == 0))
+    /// True if this opens what the other protects, or more towards the network.
+    fn opens(&self, other: &Self) -> bool {
+        !other.protected.is_empty()
+            && (self.protected.is_empty()
+                || !self.open.is_disjoint(&other.protected)
+                || self.exposed.len() > other.exposed.len())
     }
 
-    fn is_below(self, earlier: Self) -> bool {
-        earlier.protected > 0
-            && (self.protected == 0 || self.open > earlier.open || self.exposed > earlier.exposed)
+    /// On one node, another open listener on loopback counts too.
+    fn is_below(&self, earlier: &Self) -> bool {
+        self.opens(earlier) || (!earlier.protected.is_empty() && self.open.len() > earlier.open.len())
     }
 }
 
@@ -99,7 +106,7 @@ enum AclLevel {
 }
 
 /// Protection of one node. Its JSON form is stored.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProtectionLevel {
     is_broker: bool,
     tls: Coverage,
@@ -128,26 +135,37 @@ impl ProtectionLevel {
 
         let mut level = Self { is_broker: config.roles().broker, acls, ignores_acls, ..Self::default() };
         for listener in listeners {
-            level.tls.count(listener, listener.protocol.has_tls());
-            level.logins.count(listener, needs_login(config, listener)?);
+            level.tls.add(listener, listener.protocol.has_tls());
+            level.logins.add(listener, needs_login(config, listener)?);
         }
         Ok(level)
     }
 
     /// True if there is nothing to lose, and nothing to remember.
     pub(super) fn is_open(&self) -> bool {
-        self.tls.protected == 0
-            && self.logins.protected == 0
+        self.tls.protected.is_empty()
+            && self.logins.protected.is_empty()
             && self.acls == AclLevel::Off
             && !self.ignores_acls
     }
 
     /// Keeps the operator's earlier decision to ignore ACLs.
-    pub(super) fn after(self, earlier: &Self) -> Self {
-        Self {
-            ignores_acls: self.ignores_acls || (earlier.ignores_acls && self.acls == AclLevel::Off),
-            ..self
+    pub(super) fn inherit(&mut self, earlier: &Self) {
+        self.ignores_acls |= earlier.ignores_acls && self.acls == AclLevel::Off;
+    }
+
+    /// Adds the client certificates that the node's dynamic configuration requires.
+    pub(super) fn with_dynamic(mut self, keys: &BTreeMap<String, String>) -> Self {
+        let is_required = |name: &String| {
+            keys.get(&format!("listener.name.{}.ssl.client.auth", name.to_lowercase()))
+                .is_some_and(|value| value == "required")
+        };
+        for name in self.tls.protected.iter().filter(|name| is_required(name)) {
+            self.logins.open.remove(name);
+            self.logins.exposed.remove(name);
+            self.logins.protected.insert(name.clone());
         }
+        self
     }
 
     /// True if stored ACLs would have no effect, and nobody has accepted that.
@@ -158,20 +176,20 @@ impl ProtectionLevel {
     /// Safeguards that are weaker than in an earlier level of the same node.
     pub(super) fn lowered_from(&self, earlier: &Self) -> BTreeSet<Safeguard> {
         select([
-            self.tls.is_below(earlier.tls),
-            self.logins.is_below(earlier.logins),
+            self.tls.is_below(&earlier.tls),
+            self.logins.is_below(&earlier.logins),
             self.acls < earlier.acls,
         ])
     }
 
-    /// Safeguards in which this node is weaker than all other nodes of its role. Their listeners may differ, so they are not counted.
+    /// Safeguards in which this node is weaker than all other nodes of its role.
     pub(super) fn lacks_beside(&self, others: &[Self]) -> BTreeSet<Safeguard> {
         let peers: Vec<_> = others.iter().filter(|other| other.is_broker == self.is_broker).collect();
         let is_below_all =
             |is_below: &dyn Fn(&Self) -> bool| !peers.is_empty() && peers.iter().copied().all(is_below);
         select([
-            is_below_all(&|peer| self.tls.opens(peer.tls)),
-            is_below_all(&|peer| self.logins.opens(peer.logins)),
+            is_below_all(&|peer| self.tls.opens(&peer.tls)),
+            is_below_all(&|peer| self.logins.opens(&peer.logins)),
             is_below_all(&|peer| self.acls < peer.acls && peer.acls > AclLevel::DryRun),
         ])
     }
@@ -279,8 +297,32 @@ mod tests {
 
     #[test]
     fn ignoring_acls_is_remembered_until_an_authorizer_is_back() {
-        let accepted = level("").after(&level("klamm.security.lower=acls"));
+        let after = |keys: &str, earlier: &ProtectionLevel| {
+            let mut level = level(keys);
+            level.inherit(earlier);
+            level
+        };
+        let accepted = after("", &level("klamm.security.lower=acls"));
         assert!(level("").overlooks_acls() && !accepted.overlooks_acls());
-        assert!(level("").after(&level("ACLS").after(&accepted)).overlooks_acls());
+        assert!(after("", &after("ACLS", &accepted)).overlooks_acls());
+    }
+
+    #[test]
+    fn a_listener_stays_protected_beside_an_open_one() {
+        let with = |map: &str| {
+            level(&format!("listeners=A://:1,B://:2,C://:3 listener.security.protocol.map={map}"))
+        };
+        let usual = with("A:PLAINTEXT,B:SASL_PLAINTEXT,C:SASL_PLAINTEXT");
+        let swapped = with("A:SASL_PLAINTEXT,B:PLAINTEXT,C:SASL_PLAINTEXT");
+        assert_eq!(swapped.lowered_from(&usual), [Logins].into());
+        assert_eq!(swapped.lacks_beside(&[usual]), [Logins].into());
+    }
+
+    #[test]
+    fn a_new_node_needs_the_certificates_that_its_peers_require_dynamically() {
+        let keys = [("listener.name.ssl.ssl.client.auth".to_owned(), "required".to_owned())].into();
+        let peers = [level("listeners=SSL://:1").with_dynamic(&keys)];
+        assert_eq!(level("listeners=SSL://:1").lacks_beside(&peers), [Logins].into());
+        assert!(level("listeners=SSL://:1 ssl.client.auth=required").lacks_beside(&peers).is_empty());
     }
 }

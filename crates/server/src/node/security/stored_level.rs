@@ -44,7 +44,7 @@ impl LevelCheck {
         let in_file = file.as_deref().map(read).transpose()?.flatten();
         if let Some(earlier) = &in_file {
             refuse_lowering(&level.lowered_from(earlier), config)?;
-            level = level.after(earlier);
+            level.inherit(earlier);
         }
         Ok(Self { level, file, in_file })
     }
@@ -57,17 +57,23 @@ impl LevelCheck {
         let image = handles.metadata.image();
         let levels = levels(&image);
         // The file is the newer copy if the controller did not store the last change.
-        let mut lowered = match (self.in_file, levels.get(&handles.node_id)) {
+        let mut lowered = match (&self.in_file, levels.get(&handles.node_id)) {
             (Some(_), _) => BTreeSet::new(),
             (None, Some(earlier)) => {
-                self.level = self.level.after(earlier);
+                self.level.inherit(earlier);
                 self.level.lowered_from(earlier)
             }
             (None, None) => {
                 let is_member =
                     |id: &NodeId| image.brokers.contains_key(id) || image.controllers.contains_key(id);
-                let others: Vec<_> =
-                    levels.iter().filter(|(id, _)| is_member(id)).map(|(_, level)| *level).collect();
+                let others: Vec<_> = levels
+                    .iter()
+                    .filter(|(id, _)| is_member(id))
+                    .map(|(id, level)| match image.config(&ConfigResource::broker(*id)) {
+                        Some(keys) => level.clone().with_dynamic(keys),
+                        None => level.clone(),
+                    })
+                    .collect();
                 self.level.lacks_beside(&others)
             }
         };
@@ -86,7 +92,7 @@ impl LevelCheck {
         }
         let Ok(json) = serde_json::to_string(&self.level) else { return };
 
-        if let Some(file) = self.file.filter(|_| self.in_file != Some(self.level)) {
+        if let Some(file) = self.file.filter(|_| self.in_file.as_ref() != Some(&self.level)) {
             let contents = json.clone();
             let written =
                 tokio::task::spawn_blocking(move || private::replace_file(&file, contents.as_bytes())).await;
