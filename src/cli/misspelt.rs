@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::node_options::{KAFKA_VERSION, REMOTE, SECRETS_DIR, USERS_FILE};
 use super::{Arguments, Environment};
+use klamm_base::text;
 use klamm_config::spelling::nearest;
 use klamm_config::{ConfigError, broker, file, unused};
 
@@ -87,7 +88,7 @@ fn intended_variable(name: &str) -> Option<String> {
             if broker::declared_key(&key).is_some() || unused::covers(&key) {
                 return Some(format!("KAFKA_{rest}"));
             }
-            nearest(name, valid_names).map(str::to_owned)
+            nearest(name, valid_names).or_else(|| text::closest(name, valid_names, 1)).map(str::to_owned)
         }
     }
 }

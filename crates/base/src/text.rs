@@ -102,7 +102,7 @@ impl Spelling {
                 Self::Name => {
                     (strsim::osa_distance(&normalized, &other), strsim::osa_distance(word, candidate))
                 }
-                Self::Key => (strsim::osa_distance(&normalized, &other), 0),
+                Self::Key => (strsim::levenshtein(&normalized, &other), 0),
             })?;
             (edits.0 <= edits_max).then_some((edits, candidate))
         });

@@ -126,11 +126,17 @@ fn internal_topics_grow_to_three_replicas_unless_their_factor_is_set() {
 
 #[test]
 fn replicas_that_an_operator_removes_from_an_internal_topic_stay_removed() {
-    let first = Klamm::spawn(&["--override=offsets.topic.num.partitions=1"]);
+    let data = tempfile::tempdir().expect("a directory");
+    let log = vec![("RUST_LOG".to_owned(), "klamm_server::node::cluster::growth=debug".to_owned())];
+    let first =
+        Klamm::spawn_with(data.path(), &["--override=offsets.topic.num.partitions=1"], log).expect("a node");
+    let routes = Routes::new(vec![first.bootstrap().to_owned()]);
+    integration::until("the topic", integration::cluster::PATIENCE, || {
+        routes.partitions("__consumer_offsets")
+    });
     let second = Klamm::spawn(&["--join", first.bootstrap(), "--override=node.id=2"]);
-    let routes = Routes::new(vec![second.bootstrap().to_owned()]);
     integration::until("two replicas", integration::cluster::PATIENCE, || {
-        (routes.partitions("__consumer_offsets")?[0].in_sync.len() == 2).then_some(())
+        first.stderr().contains("fit the size of the cluster").then_some(())
     });
 
     let succeeds = |line: &str| {
@@ -143,8 +149,7 @@ fn replicas_that_an_operator_removes_from_an_internal_topic_stay_removed() {
             .status
             .success()
     };
-    integration::until("a node that can leave", integration::cluster::PATIENCE, || {
-        (succeeds("rebalance --replication-factor 1 --reduce-replicas") && succeeds("decommission 1"))
-            .then_some(())
-    });
+    assert!(!succeeds("decommission 1 --dry-run"));
+    assert!(succeeds("rebalance --replication-factor 1 --reduce-replicas"));
+    assert!(succeeds("decommission 1 --dry-run"));
 }

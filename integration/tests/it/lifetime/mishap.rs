@@ -13,6 +13,7 @@ use integration::cluster::client::Routes;
 use integration::cluster::fault::Fault;
 use integration::committed::read_from;
 use integration::transactions::Progress;
+use kafka_protocol::messages::MetadataRequest;
 
 use super::client::{Security, file};
 use super::health::{await_controller, write_metadata};
@@ -158,15 +159,7 @@ impl Life {
         match mishap {
             Mishap::HungController => self.fail_over(cluster, Fault::Hung, id),
             Mishap::FailedStore => self.fail_over(cluster, Fault::OverQuota, id),
-            Mishap::CutOff => {
-                let controller = await_controller(cluster);
-                let is_total = self.random.one_in(2) || controller == id;
-                self.fail_over(
-                    cluster,
-                    if is_total { Fault::Isolated } else { Fault::TwoWay(controller) },
-                    id,
-                );
-            }
+            Mishap::CutOff => self.cut_off(cluster, id),
             Mishap::WrongClock => self.falsify_clock(cluster, id),
             Mishap::LostVolumes => self.lose_volumes(cluster),
             Mishap::LostEnvironment => self.lose_environment(cluster, id),
@@ -200,6 +193,28 @@ impl Life {
     fn fail_over(&mut self, cluster: &mut Cluster, fault: Fault, id: i32) {
         fault.begin(cluster, &[id]);
         self.check_during(cluster, &[(fault, id)]);
+        fault.end(cluster, id);
+    }
+
+    /// Real clients ask for metadata where they are connected, so a node that the others have fenced must not keep them.
+    fn cut_off(&mut self, cluster: &mut Cluster, id: i32) {
+        let controller = await_controller(cluster);
+        let is_total = self.random.one_in(2) || controller == id;
+        let fault = if is_total { Fault::Isolated } else { Fault::TwoWay(controller) };
+        let mut client = within(cluster, "a connection", |cluster| {
+            Ok(cluster.routes().open(&cluster.node(id).address())?)
+        });
+
+        fault.begin(cluster, &[id]);
+        self.check_during(cluster, &[(fault, id)]);
+        let others = self.routes_around(cluster, id);
+        within(cluster, "a node that is cut off to give up its clients", |_| {
+            let answers = client.call(12, &MetadataRequest::default()).is_ok();
+            let is_listed = || others.brokers().is_some_and(|brokers| brokers.contains(&id));
+            ensure(!answers || is_listed(), || {
+                format!("node {id} is fenced, and still serves its old metadata")
+            })
+        });
         fault.end(cluster, id);
     }
 

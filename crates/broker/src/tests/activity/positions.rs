@@ -79,6 +79,8 @@ async fn the_coordinator_learns_from_the_leader_what_is_left_and_shows_it_only_t
     let partitions = vec![DeleteRecordsPartition::default().with_offset(3)];
     let topics = vec![DeleteRecordsTopic::default().with_name(text("t")).with_partitions(partitions)];
     let deletion = DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(30_000);
+    // The client may have connected before its node listed all brokers.
+    admin.describe(false).await.unwrap();
     admin.ask_node(leader, deletion).await.unwrap();
     until("the lag without deleted records", async || has_lag(2).await).await;
     assert_eq!(positions(&admin, leader).await, []);

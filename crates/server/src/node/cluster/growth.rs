@@ -120,7 +120,9 @@ async fn finish(
         raise_min_isr(handles, config, topic).await?;
     }
     let change = [(INTERNAL_REPLICAS.to_owned(), ConfigOp::Set(factor.to_string()))];
-    own_requests::alter_configs(handles, ConfigResource::cluster(), &change, TIMEOUT_MS).await
+    own_requests::alter_configs(handles, ConfigResource::cluster(), &change, TIMEOUT_MS).await?;
+    tracing::debug!(replicas = factor, "internal topics fit the size of the cluster");
+    Ok(())
 }
 
 /// The replicas of a partition with more brokers, preferably of other racks. `None` if it has enough, or there are no more.
