@@ -89,6 +89,25 @@ struct PendingSteps {
     membership: Option<MembershipFiles>,
 }
 
+impl PendingSteps {
+    /// Takes the steps that the active controller can take before it accepts connections.
+    async fn take_as_controller(
+        &mut self,
+        handles: &Arc<BrokerHandles>,
+        config: &BrokerConfig,
+    ) -> Result<(), StartError> {
+        self.level.compare(handles)?;
+        if !topics::need_other_brokers(config, &self.topics) {
+            topics::create(handles, std::mem::take(&mut self.topics)).await?;
+        }
+        // Clients may authenticate as soon as they can connect.
+        if let Some(grants) = self.grants.take() {
+            grants::store(handles, grants).await?;
+        }
+        Ok(())
+    }
+}
+
 impl PreparedStartup {
     async fn new(
         settings: Settings,
@@ -242,7 +261,7 @@ impl Startup {
             admin,
             certificates,
             console,
-            mut level,
+            level,
             membership,
         } = prepared;
         let remote = remote::PreparedRemoteStorage::new(&settings.config, self.faults.is_some())?;
@@ -275,30 +294,14 @@ impl Startup {
         handles.is_seeding.store(self.seed.is_some(), Ordering::Relaxed);
         handles.note_start(is_new);
 
-        let is_active_controller = handles.metadata.is_active();
-        if is_active_controller && let Err(error) = level.compare(&handles) {
-            handles.metadata.shutdown().await;
-            return Err(error.into());
-        }
-
-        let mut topics = settings.topics;
-        // With other controllers, topics are created once this node is serving: only then is the active controller
-        // known.
-        if is_active_controller
-            && !topics::need_other_brokers(&config, &topics)
-            && let Err(error) = topics::create(&handles, std::mem::take(&mut topics)).await
+        let grants = Some(DeclaredGrants { users: settings.users, acls: settings.acls });
+        let mut pending = PendingSteps { topics: settings.topics, grants, level, membership };
+        // With other controllers, these steps wait until this node is serving: only then is the active controller known.
+        if handles.metadata.is_active()
+            && let Err(error) = Box::pin(pending.take_as_controller(&handles, &config)).await
         {
             handles.metadata.shutdown().await;
             return Err(error);
-        }
-
-        // Clients may authenticate as soon as they can connect.
-        let mut grants = Some(DeclaredGrants { users: settings.users, acls: settings.acls });
-        if let Some(grants) = grants.take_if(|_| is_active_controller)
-            && let Err(error) = Box::pin(grants::store(&handles, grants)).await
-        {
-            handles.metadata.shutdown().await;
-            return Err(error.into());
         }
 
         let own_controller = Arc::new(OwnController::new(&handles));
@@ -354,7 +357,7 @@ impl Startup {
             lifecycle: None,
             progress,
         };
-        Ok((broker, PendingSteps { topics, grants, level, membership }))
+        Ok((broker, pending))
     }
 }
 

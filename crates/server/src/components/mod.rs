@@ -87,10 +87,7 @@ async fn open_in_order(
         start_backups,
     } = environment;
 
-    if !virtual_clock.is_adjustable() {
-        virtual_clock.set_comparison(ClockComparison::Unknown);
-    }
-    let logs = LogManager::open(store.clone(), virtual_clock, log_settings(config))?;
+    let logs = LogManager::open(store.clone(), unconfirmed(virtual_clock), log_settings(config))?;
     let backups = start_backups(Arc::clone(&logs), clock.clone());
     if is_rewound {
         logs.rewind();
@@ -186,6 +183,14 @@ async fn open_in_order(
     shares.brokers.create_topics_with(&handles);
     shares.dead_letters.serve(&handles);
     Ok(handles)
+}
+
+/// Nothing expires before the first comparison with the other nodes. The nodes of the lab share one clock.
+fn unconfirmed(clock: VirtualClock) -> VirtualClock {
+    if !clock.is_adjustable() {
+        clock.set_comparison(ClockComparison::Unknown);
+    }
+    clock
 }
 
 fn log_settings(config: &BrokerConfig) -> LogSettings {
